@@ -140,6 +140,9 @@ controller:
   # -- Copy the labels of nodes that pools use. That replaces those of `quoratectl node label`.
   # @ {type: [boolean, "null"]}
   labels: true
+  # -- Take the empty subnets from deleted nodes, after `retireNodes.afterMinutes`. That frees no address.
+  # @ {type: [boolean, "null"]}
+  releaseSubnets: true
   healing:
     # -- Recover the cluster after a loss of its disks. That makes the controller as strong as an admin. It keeps the
     # settings for `quoratectl recover` in any case.
@@ -155,7 +158,7 @@ controller:
     # -- How long a node must have been deleted, and its agent silent.
     # @ {type: [integer, "null"], minimum: 5, maximum: 44640}
     afterMinutes: 15
-    # -- Most nodes that are retired in an hour.
+    # -- Most nodes with addresses that are retired in an hour.
     # @ {type: [integer, "null"], minimum: 1, maximum: 100}
     perHour: 6
   # -- Enough for 5,000 nodes.

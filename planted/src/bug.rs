@@ -71,6 +71,8 @@ pub enum Bug {
     TakesUnknownLabelsForAny,
     /// A node can get the subnet of another one while that has no pods in it.
     AssignsIdleSubnet,
+    /// A deleted node loses a subnet in which its pods still run.
+    ReleasesUsedSubnet,
     /// After a restore, a subnet stays with the node that had it in the backup.
     KeepsSubnetsOfBackup,
     /// In a recovery, a subnet does not get back the gateway that its pods use.

@@ -15,6 +15,7 @@ pub mod backup;
 mod codec;
 pub mod identity;
 pub mod limits;
+mod pool;
 pub mod reason;
 pub mod resource_claim;
 pub mod sources;

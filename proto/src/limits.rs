@@ -46,6 +46,8 @@ pub const MAX_REVOCATIONS: usize = 5_000;
 pub const MAX_LABELS: usize = 32;
 /// Longest key of a label in bytes, as in Kubernetes.
 pub const MAX_LABEL_KEY_BYTES: usize = 317;
+/// Most combinations of a pool's namespaces with the values of its selector. Each is an entry in an index.
+pub const MAX_COMBINATIONS: usize = 1_024;
 /// Most pools of a group that are for the same nodes and namespaces.
 pub const MAX_ALIKE: usize = 64;
 /// Most pools in one `ApplyPoolsRequest`: a subnet on each of 8 rails for 2,500 nodes.

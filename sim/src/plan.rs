@@ -158,6 +158,10 @@ pub struct Racks {
     /// The leader dies while the operator finishes the recovery, which decides the nodes and gateways of the subnets.
     #[serde(default)]
     pub loses_leader: bool,
+    /// The controllers take every node for deleted, so that a silent one loses its empty subnets. The racks have selectors, and a
+    /// plain pool and a second parent move between two networks each.
+    #[serde(default)]
+    pub changes: bool,
 }
 
 /// The network of whereabouts. It comes with a spare node, which runs only one pod of this network.
@@ -221,6 +225,13 @@ pub struct Fault {
     pub pick: u64,
 }
 
+impl Fault {
+    /// A node is cut off for so long that the controllers release its empty subnets.
+    pub(crate) fn silent_node(at_ms: u64, pick: u64) -> Fault {
+        Fault { kind: FaultKind::PartitionNode, at_ms, lasts_ms: 1_500, pick }
+    }
+}
+
 impl Plan {
     /// Checks that the plan can be run.
     ///
@@ -258,6 +269,11 @@ impl Plan {
     /// Whether it has a fault of this kind.
     pub(crate) fn has(&self, kind: FaultKind) -> bool {
         self.faults.iter().any(|fault| fault.kind == kind)
+    }
+
+    /// See [`Racks::changes`].
+    pub fn changes_racks(&self) -> bool {
+        self.racks.is_some_and(|racks| racks.changes)
     }
 
     /// See [`Racks::swaps_gateways`].

@@ -15,7 +15,7 @@ use crate::event_log::EventLog;
 use crate::faults;
 use crate::judge::Finding;
 use crate::node::Node;
-use crate::plan::Plan;
+use crate::plan::{Fault, Plan};
 use crate::pods::{self, Network, kubelet};
 use crate::runtime::{self, RunLimits, world};
 
@@ -143,7 +143,10 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
             Some(node) => try_join(replace, node.recover(has_backup)).await.map(drop)?,
             None => replace.await?,
         }
-        observe(&cluster, AFTER_DISASTER).await;
+        let silence =
+            cluster.plan().changes_racks().then(|| Fault::silent_node(0, cluster.plan().seed));
+        let silence = silence.map(|fault| faults::inject(cluster.clone(), fault));
+        join(observe(&cluster, AFTER_DISASTER), join_all(silence)).await;
     }
     recover(&cluster).await;
     cluster.record_snapshots();

@@ -205,6 +205,7 @@ fn verb(action: &Action) -> &'static str {
         Action::Label { .. } => "label",
         Action::DeclareSubnet { .. } => "declare subnet",
         Action::DeleteSubnet(_) => "delete subnet",
+        Action::ReleaseSubnets { .. } => "release subnets",
         Action::RetireNode { .. } => "retire",
         Action::SkipNode { .. } => "skip",
         Action::SetHandover(_) => "set handover",
@@ -235,7 +236,9 @@ fn details(action: &Action) -> String {
             format!(" {subnet} for {node}, with the gateway {gateway}")
         }
         Action::DeleteSubnet(subnet) => format!(" {subnet}"),
-        Action::RetireNode { node } | Action::SkipNode { node } => format!(" {node}"),
+        Action::RetireNode { node }
+        | Action::SkipNode { node }
+        | Action::ReleaseSubnets { node } => format!(" {node}"),
         Action::SetHandover(step) => format!(" ({step:?})"),
     }
 }

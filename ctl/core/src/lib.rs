@@ -16,6 +16,7 @@ pub mod declared;
 pub mod doctor;
 pub mod error;
 pub mod initialize;
+pub mod limits;
 pub mod options;
 pub mod output;
 pub mod parse;

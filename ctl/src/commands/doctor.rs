@@ -23,7 +23,8 @@ impl Verb for Doctor {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let survey = Survey::read(session).await;
+        let mut survey = Survey::read(session).await;
+        survey.read_subnets(session).await;
         let diagnosis = diagnose(&survey);
         output::write(session.output, &diagnosis)?;
         if survey.statuses().next().is_none() {

@@ -373,7 +373,8 @@ fn the_sections_that_doctor_names_exist() {
     assert!(sections.len() > 15);
     for (page, section) in sections {
         let text = std::fs::read_to_string(format!("../{page}")).unwrap().to_lowercase();
-        let mut titles = text.lines().filter_map(|line| line.strip_prefix("## "));
+        let mut titles =
+            text.lines().filter_map(|line| line.strip_prefix("## ").or(line.strip_prefix("### ")));
         assert!(
             titles.any(|title| title.replace([',', '?'], "").replace(' ', "-") == section),
             "{page}#{section}"

@@ -233,7 +233,7 @@ spec:
                 description: Let pods get the address of the gateway or of a next hop.
                 type: boolean
               cidr:
-                description: The network, such as 10.20.0.0/16. It can only be widened.
+                description: The network, such as 10.20.0.0/16. It can be widened. Any other change needs movedFrom.
                 maxLength: 4096
                 type: string
                 x-kubernetes-validations:
@@ -286,7 +286,7 @@ spec:
                 - message: "has an unknown key: the keys are domain, nameservers, options, search"
                   rule: "size(dyn(self)) <= (has(self.domain) ? 1 : 0) + (has(self.nameservers) ? 1 : 0) + (has(self.options) ? 1 : 0) + (has(self.search) ? 1 : 0)"
               exclude:
-                description: Addresses and networks that the pool does not assign.
+                description: Addresses, networks and ranges such as 10.20.0.8-10.20.0.15 that the pool does not assign.
                 items:
                   maxLength: 4096
                   type: string
@@ -294,6 +294,10 @@ spec:
                 type: array
               first:
                 description: "The first address that may be assigned. Default: the first usable one."
+                maxLength: 4096
+                type: string
+              formerName:
+                description: "For the old network of a pool that has moved: the name of that pool. The move sets it."
                 maxLength: 4096
                 type: string
               gateway:
@@ -308,6 +312,13 @@ spec:
                 description: "The last address that may be assigned. Default: the last usable one."
                 maxLength: 4096
                 type: string
+              movedFrom:
+                description: If the pool still has this network, move it to cidr. Its pods keep their addresses, in a disabled pool NAME-old.
+                maxLength: 4096
+                type: string
+                x-kubernetes-validations:
+                - message: write a network, such as 10.20.0.0/16
+                  rule: self.matches('[.:].*[/ ].*[0-9]')
               name:
                 description: "The name by which networks ask for the pool. Default: the name of the object, or the CIDR for a pool with a group and one node."
                 maxLength: 4096
@@ -330,6 +341,100 @@ spec:
                 x-kubernetes-validations:
                 - message: "a label has no value: write one, or \"\" for an empty one"
                   rule: self.all(key, type(self[key]) == string)
+              nodeSelector:
+                description: Only for pods on nodes whose labels exist, or have one of several values.
+                properties:
+                  matchExpressions:
+                    description: A node must meet all of these.
+                    items:
+                      properties:
+                        key:
+                          description: The key of a label.
+                          maxLength: 4096
+                          type: string
+                        operator:
+                          description: Exists if any value will do, or In for one of the values.
+                          enum:
+                          - In
+                          - Exists
+                          type: string
+                        values:
+                          description: The values for In.
+                          items:
+                            maxLength: 4096
+                            type: string
+                          maxItems: 256
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: "has an unknown key: the keys are key, operator, values"
+                        rule: "size(dyn(self)) <= (has(self.key) ? 1 : 0) + (has(self.operator) ? 1 : 0) + (has(self.values) ? 1 : 0)"
+                    maxItems: 256
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      maxLength: 63
+                      nullable: true
+                      type: string
+                    description: The same as nodeLabels.
+                    maxProperties: 32
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "a label has no value: write one, or \"\" for an empty one"
+                      rule: self.all(key, type(self[key]) == string)
+                  nodeSelectorTerms:
+                    description: The form of a node affinity. It must have exactly one term.
+                    items:
+                      properties:
+                        matchExpressions:
+                          description: A node must meet all of these.
+                          items:
+                            properties:
+                              key:
+                                description: The key of a label.
+                                maxLength: 4096
+                                type: string
+                              operator:
+                                description: Exists if any value will do, or In for one of the values.
+                                enum:
+                                - In
+                                - Exists
+                                type: string
+                              values:
+                                description: The values for In.
+                                items:
+                                  maxLength: 4096
+                                  type: string
+                                maxItems: 256
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-validations:
+                            - message: "has an unknown key: the keys are key, operator, values"
+                              rule: "size(dyn(self)) <= (has(self.key) ? 1 : 0) + (has(self.operator) ? 1 : 0) + (has(self.values) ? 1 : 0)"
+                          maxItems: 256
+                          type: array
+                      required:
+                      - matchExpressions
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: "has an unknown key: the keys are matchExpressions"
+                        rule: "size(dyn(self)) <= (has(self.matchExpressions) ? 1 : 0)"
+                    maxItems: 256
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "has an unknown key: the keys are matchExpressions, matchLabels, nodeSelectorTerms"
+                  rule: "size(dyn(self)) <= (has(self.matchExpressions) ? 1 : 0) + (has(self.matchLabels) ? 1 : 0) + (has(self.nodeSelectorTerms) ? 1 : 0)"
               nodes:
                 description: Only for pods on these nodes, each as NODE or CLUSTER/NODE. A subnet needs CLUSTER/NODE.
                 items:
@@ -371,6 +476,11 @@ spec:
                 x-kubernetes-validations:
                 - message: "has an unknown key: the keys are assign, exclude, gatewayIndex, prefix"
                   rule: "size(dyn(self)) <= (has(self.assign) ? 1 : 0) + (has(self.exclude) ? 1 : 0) + (has(self.gatewayIndex) ? 1 : 0) + (has(self.prefix) ? 1 : 0)"
+              priority:
+                description: "The pools of a group with a higher priority are tried first. Default: 0."
+                maximum: 2147483647
+                minimum: -2147483648
+                type: integer
               routes:
                 description: The routes of the pods.
                 items:
@@ -424,8 +534,8 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
-            - message: "has an unknown key: the keys are allocateGateway, cidr, coolDown, coolDownMs, disabled, dns, exclude, first, gateway, group, last, name, namespaces, nodeLabels, nodes, order, perNode, routes, space, wholePrefix"
-              rule: "size(dyn(self)) <= (has(self.allocateGateway) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.coolDown) ? 1 : 0) + (has(self.coolDownMs) ? 1 : 0) + (has(self.disabled) ? 1 : 0) + (has(self.dns) ? 1 : 0) + (has(self.exclude) ? 1 : 0) + (has(self.first) ? 1 : 0) + (has(self.gateway) ? 1 : 0) + (has(self.group) ? 1 : 0) + (has(self.last) ? 1 : 0) + (has(self.name) ? 1 : 0) + (has(self.namespaces) ? 1 : 0) + (has(self.nodeLabels) ? 1 : 0) + (has(self.nodes) ? 1 : 0) + (has(self.order) ? 1 : 0) + (has(self.perNode) ? 1 : 0) + (has(self.routes) ? 1 : 0) + (has(self.space) ? 1 : 0) + (has(self.wholePrefix) ? 1 : 0)"
+            - message: "has an unknown key: the keys are allocateGateway, cidr, coolDown, coolDownMs, disabled, dns, exclude, first, formerName, gateway, group, last, movedFrom, name, namespaces, nodeLabels, nodeSelector, nodes, order, perNode, priority, routes, space, wholePrefix"
+              rule: "size(dyn(self)) <= (has(self.allocateGateway) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.coolDown) ? 1 : 0) + (has(self.coolDownMs) ? 1 : 0) + (has(self.disabled) ? 1 : 0) + (has(self.dns) ? 1 : 0) + (has(self.exclude) ? 1 : 0) + (has(self.first) ? 1 : 0) + (has(self.formerName) ? 1 : 0) + (has(self.gateway) ? 1 : 0) + (has(self.group) ? 1 : 0) + (has(self.last) ? 1 : 0) + (has(self.movedFrom) ? 1 : 0) + (has(self.name) ? 1 : 0) + (has(self.namespaces) ? 1 : 0) + (has(self.nodeLabels) ? 1 : 0) + (has(self.nodeSelector) ? 1 : 0) + (has(self.nodes) ? 1 : 0) + (has(self.order) ? 1 : 0) + (has(self.perNode) ? 1 : 0) + (has(self.priority) ? 1 : 0) + (has(self.routes) ? 1 : 0) + (has(self.space) ? 1 : 0) + (has(self.wholePrefix) ? 1 : 0)"
           status:
             default:
               observedGeneration: -1

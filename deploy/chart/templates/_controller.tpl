@@ -7,6 +7,7 @@
 replicas: {{ $values.replicas | default 1 }}
 pools: {{ ne (toString $values.pools) "false" }}
 labels: {{ ne (toString $values.labels) "false" }}
+subnets: {{ ne (toString $values.releaseSubnets) "false" }}
 heals: {{ ne (toString $healing.enabled) "false" }}
 skips: {{ ne (toString $healing.skipUnknownNodes) "false" }}
 retires: {{ $retire.enabled | default false }}

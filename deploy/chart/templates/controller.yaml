@@ -59,9 +59,12 @@ spec:
             {{- else if not .skips }}
             - --no-skipping
             {{- end }}
+            {{- if not .subnets }}
+            - --keep-subnets
+            {{- end }}
+            - --retire-after={{ .afterMinutes }}m
             {{- if .retires }}
             - --retire-nodes
-            - --retire-after={{ .afterMinutes }}m
             - --retire-per-hour={{ .perHour }}
             {{- end }}
             {{- range .extraArgs }}

@@ -176,6 +176,7 @@ async fn control(client: &Client, task: &mut Task) -> Result<()> {
     let nodes =
         nodes.map(|node| v1::DeletedNode { name: node.name, ..Default::default() }).collect();
     let request = v1::PublishDeletedNodesRequest {
+        subnets_after_ms: None,
         cluster: CLUSTER.into(),
         nodes,
         rule: Some(RULE),

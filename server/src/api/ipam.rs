@@ -284,7 +284,7 @@ impl Handler for v1::PublishStatusRequest {
         hear(edge, &self.node, &self.machine_id);
         // Its pods may still run under such a name, which an enrolled node cannot use in its calls.
         for earlier in self.earlier_names.iter().take(MAX_EARLIER_NAMES) {
-            edge.deleted.hear_every_machine(&earlier.cluster, &earlier.name);
+            edge.deleted.hear_earlier_name(&earlier.cluster, &earlier.name);
         }
         let mut sent = self.status.unwrap_or_default();
         let (header, news) = edge.read(|state| {

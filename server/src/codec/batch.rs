@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::storage::v1 as storage;
+use quorate_proto::v1;
 use quorate_state::Command;
 use quorate_state::types::ClusterTime;
 
-use super::{Malformed, command, placement};
+use super::{Malformed, command};
 
 pub use quorate_state::VERSION;
 
@@ -143,7 +144,9 @@ pub fn version_of(command: &storage::Command) -> u32 {
         // A replica that does not support the new version has to stop at this entry.
         Some(Command::RaiseVersion(version)) => *version,
         Some(Command::Birth(birth)) => birth.version.max(FIRST),
-        Some(Command::CloseRecovery(_) | Command::SkipSilentNode(_)) => FOURTH,
+        Some(
+            Command::CloseRecovery(_) | Command::SkipSilentNode(_) | Command::ReleaseSubnets(_),
+        ) => FOURTH,
         Some(
             Command::AgentChecked(_)
             | Command::Enrol(_)
@@ -154,32 +157,28 @@ pub fn version_of(command: &storage::Command) -> u32 {
             | Command::LabelNode(_),
         ) => THIRD,
         Some(Command::RetireNode(retire)) if retire.silent_at.is_some() => THIRD,
-        Some(Command::ApplyPools(request)) if request.pools.iter().any(placement::is_set) => THIRD,
+        Some(Command::ApplyPools(request)) => {
+            request.pools.iter().map(v1::PoolSpec::needed_version).fold(SECOND, u32::max)
+        }
         Some(
             Command::CreatePool(spec)
             | Command::UpdatePool(storage::UpdatePool { spec: Some(spec), .. }),
-        ) if placement::is_set(spec) => THIRD,
+        ) => spec.needed_version(),
         Some(Command::SetHandover(request)) if request.handover.iter().any(|one| one.returned) => {
             THIRD
         }
         Some(
-            Command::ApplyPools(_)
-            | Command::ReleaseAddress(_)
+            Command::ReleaseAddress(_)
             | Command::Note(_)
             | Command::SetHandover(_)
             | Command::Import(_)
             | Command::ConfirmImports(_),
         ) => SECOND,
         Some(
-            Command::CreatePool(spec)
-            | Command::UpdatePool(storage::UpdatePool { spec: Some(spec), .. }),
-        ) if spec.disabled() => SECOND,
-        Some(
             Command::Allocate(_)
             | Command::Release(_)
             | Command::Abort(_)
             | Command::Collect(_)
-            | Command::CreatePool(_)
             | Command::UpdatePool(_)
             | Command::DeletePool(_)
             | Command::CreateReservation(_)

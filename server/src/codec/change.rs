@@ -207,6 +207,13 @@ impl Decision<'_> {
             }
             Ok(Done::Imported(results)) => handover::summary(results),
             Ok(Done::Retired(released)) => format!("attachments released: {}", released.len()),
+            Ok(Done::SubnetsReleased(subnets)) => {
+                let names = Vec::from_iter(subnets.iter().map(|subnet| subnet.name.as_str()));
+                format!(
+                    "subnets released: {}",
+                    if names.is_empty() { "none".to_owned() } else { names.join(", ") }
+                )
+            }
             Ok(Done::Accepted(count)) => format!("attachments accepted: {count}"),
             Ok(Done::Version(version)) => format!("cluster version {version}"),
             Ok(_) => {

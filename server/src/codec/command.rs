@@ -70,6 +70,9 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             },
             silent_at: parse::revision(&retire.silent_at),
         },
+        Message::ReleaseSubnets(node) => {
+            Command::ReleaseSubnets(parse::node("node", &Some(node.clone()))?)
+        }
         Message::AcceptNode(accept) => Command::AcceptNode {
             node: parse::node("node", &accept.node)?,
             machine_id: parse::name("machine_id", &accept.machine_id)?,
@@ -303,14 +306,20 @@ pub fn pool_spec(spec: &v1::PoolSpec) -> Result<PoolSpec, Malformed> {
         order,
         cool_down_ms: spec.cool_down_ms.unwrap_or(DEFAULT_COOL_DOWN_MS),
         disabled: spec.disabled(),
-        placement: placement::parse(spec.placement.as_ref())?,
+        placement: placement::parse(spec)?,
     })
 }
 
 /// The definition of a pool that may exist, and then keeps the settings that are not set.
 pub(super) fn declared_pool(spec: &v1::PoolSpec) -> Result<DeclaredPool, Malformed> {
-    let (keeps_disabled, keeps_placement) = (spec.disabled.is_none(), spec.placement.is_none());
-    Ok(DeclaredPool { spec: pool_spec(spec)?, keeps_disabled, keeps_placement })
+    let moved_from = Some(&spec.moved_from).filter(|text| !text.is_empty());
+    Ok(DeclaredPool {
+        spec: pool_spec(spec)?,
+        keeps_disabled: spec.disabled.is_none(),
+        keeps_placement: spec.placement.is_none(),
+        keeps_selection: spec.selection.is_none(),
+        moved_from: moved_from.map(|text| parse::network("spec.moved_from", text)).transpose()?,
+    })
 }
 
 /// Routes of a pool.

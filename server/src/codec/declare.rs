@@ -61,6 +61,9 @@ pub fn diff(
         let cool_down_ms = (!is_subnet).then_some(spec.cool_down_ms);
         v1::PoolSpec { cool_down_ms, ..view::pool_spec(spec) }
     };
+    // The addresses of a pool that moves go to its remainder.
+    let moving =
+        BTreeSet::from_iter(plan.moves.iter().flat_map(|(pool, remainder)| [pool, remainder]));
     let pools = plan.pools.iter().map(|change| {
         let (before, after) = (change.before().map(|old| &old.spec), change.after());
         v1::PoolChange {
@@ -68,6 +71,7 @@ pub fn diff(
             after: after.map(shown),
             left_outside: before
                 .zip(after)
+                .filter(|_| !moving.contains(change.key()))
                 .map_or(0, |(before, after)| left_outside(before, after)),
         }
     });

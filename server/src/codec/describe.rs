@@ -116,6 +116,10 @@ impl Description {
             .list("search", dns.search)
             .list("dns-options", dns.options)
             .placement(&spec.placement.clone().unwrap_or_default())
+            .list("node-selector", spec.selection.iter().flat_map(|it| &it.node_selector))
+            .list("priority", spec.selection.as_ref().and_then(|it| it.priority))
+            .field("former-name", spec.selection.as_ref().map_or("", |it| &it.former_name))
+            .field("moved-from", &spec.moved_from)
     }
 
     fn placement(self, placement: &v1::Placement) -> Self {

@@ -3,20 +3,22 @@
 use std::fmt::Display;
 
 use ipnet::IpNet;
-use quorate_proto::limits::{MAX_LABEL_KEY_BYTES, MAX_LABELS, MAX_LIST};
+use quorate_proto::limits::{MAX_COMBINATIONS, MAX_LABEL_KEY_BYTES, MAX_LABELS, MAX_LIST};
 use quorate_proto::v1;
 use quorate_state::command::{Command, LabelChange};
-use quorate_state::placement::{Labels, PerNode, Placement};
+use quorate_state::placement::{Labels, PerNode, Placement, Selector};
 use quorate_state::types::NodeKey;
 
 use super::parse::{self, Malformed, optional_name};
 use super::view;
 
-/// The placement of a pool. It has no group and no limits if the message is missing.
-pub(super) fn parse(message: Option<&v1::Placement>) -> Result<Placement, Malformed> {
-    let Some(v1::Placement { group, nodes, node_labels, namespaces, per_node }) = message else {
-        return Ok(Placement::default());
-    };
+/// The placement of a pool. It has no group and no limits if the messages are missing.
+pub(super) fn parse(spec: &v1::PoolSpec) -> Result<Placement, Malformed> {
+    let (none, no_selection) = Default::default();
+    let v1::Placement { group, nodes, node_labels, namespaces, per_node } =
+        spec.placement.as_ref().unwrap_or(&none);
+    let v1::Selection { node_selector, priority, former_name } =
+        spec.selection.as_ref().unwrap_or(&no_selection);
     if group.parse::<IpNet>().is_ok() {
         return Err(Malformed::new("spec.group", group, "is a CIDR; choose another name"));
     }
@@ -34,7 +36,35 @@ pub(super) fn parse(message: Option<&v1::Placement>) -> Result<Placement, Malfor
             namespace(field, it)
         })?,
         per_node: per_node.as_ref().map(self::per_node).transpose()?,
+        node_selector: selector(node_selector, namespaces.len())?,
+        priority: *priority,
+        former_name: optional_name("spec.former_name", former_name)?,
     })
+}
+
+/// The selector of a pool with that many namespaces.
+fn selector(all: &[v1::LabelValues], namespaces: usize) -> Result<Selector, Malformed> {
+    const FIELD: &str = "spec.node_selector";
+    parse::bounded(FIELD, all, MAX_LABELS)?;
+    let (mut selector, mut combinations) = (Selector::new(), namespaces.max(1));
+    for v1::LabelValues { key, values } in all {
+        let values = parse::each(FIELD, values, MAX_LIST, |field, it| optional_name(field, it))?;
+        combinations = combinations.saturating_mul(values.len().max(1));
+        if combinations > MAX_COMBINATIONS {
+            let problem = format!(
+                "makes more than {MAX_COMBINATIONS} combinations of values and namespaces; give these nodes one label"
+            );
+            return Err(Malformed::new(FIELD, key, problem));
+        }
+        if selector.insert(label_key(FIELD, key)?, values.into_iter().collect()).is_some() {
+            return Err(Malformed::new(
+                FIELD,
+                key,
+                "is given twice; write all its values in one list",
+            ));
+        }
+    }
+    Ok(selector)
 }
 
 fn namespace(field: &dyn Display, text: &str) -> Result<String, Malformed> {
@@ -98,7 +128,7 @@ pub(super) fn label_node(request: &v1::LabelNodeRequest) -> Result<Command, Malf
 
 /// `None` for a pool without a group and limits, whose record is that of earlier releases.
 pub(super) fn message(placement: &Placement) -> Option<v1::Placement> {
-    let Placement { group, nodes, node_labels, namespaces, per_node } = placement;
+    let Placement { group, nodes, node_labels, namespaces, per_node, .. } = placement;
     (*placement != Placement::default()).then(|| v1::Placement {
         group: group.clone(),
         nodes: nodes.iter().map(view::node).collect(),
@@ -117,6 +147,22 @@ pub(super) fn message(placement: &Placement) -> Option<v1::Placement> {
     })
 }
 
+/// `None` for a pool without any of these settings, whose record is that of earlier releases.
+pub(super) fn selection(
+    Placement { node_selector, priority, former_name, .. }: &Placement,
+) -> Option<v1::Selection> {
+    let all = node_selector.iter().map(|(key, values)| v1::LabelValues {
+        key: key.clone(),
+        values: values.iter().cloned().collect(),
+    });
+    Some(v1::Selection {
+        node_selector: all.collect(),
+        priority: *priority,
+        former_name: former_name.clone(),
+    })
+    .filter(|it| *it != v1::Selection::default())
+}
+
 pub(super) fn label_messages(labels: &Labels) -> Vec<v1::Label> {
     labels.iter().map(|(key, value)| v1::Label { key: key.clone(), value: value.clone() }).collect()
 }
@@ -124,9 +170,4 @@ pub(super) fn label_messages(labels: &Labels) -> Vec<v1::Label> {
 /// A node with its labels.
 pub fn node_labels(node: &NodeKey, labels: &Labels) -> v1::NodeLabels {
     v1::NodeLabels { node: Some(view::node(node)), labels: label_messages(labels) }
-}
-
-/// Whether a definition has a group, limits or subnets.
-pub(crate) fn is_set(spec: &v1::PoolSpec) -> bool {
-    spec.placement.as_ref().is_some_and(|placement| *placement != v1::Placement::default())
 }

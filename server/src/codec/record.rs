@@ -50,6 +50,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             changed_by: pool.changed_by.clone(),
             foreign_wall_ms: pool.foreign_wall_ms,
             stands_for: pool.stands_for.clone(),
+            keeps_old_order: pool.keeps_old_order,
             ranges: pool.ranges.iter().map(encode_range).collect(),
             upper_halves: pool.upper_halves.iter().copied().map(address_bytes).collect(),
         }
@@ -176,6 +177,7 @@ fn decode_pool(bytes: &[u8]) -> Result<Pool, RecordError> {
         changed_by: record.changed_by,
         foreign_wall_ms: record.foreign_wall_ms,
         stands_for: record.stands_for,
+        keeps_old_order: record.keeps_old_order,
         ranges: record.ranges.into_iter().map(decode_range).collect::<Result<_, _>>()?,
         upper_halves: record
             .upper_halves

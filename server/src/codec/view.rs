@@ -159,6 +159,8 @@ pub fn pool_spec(spec: &PoolSpec) -> v1::PoolSpec {
         cool_down_ms: Some(spec.cool_down_ms),
         disabled: spec.disabled.then_some(true),
         placement: super::placement::message(&spec.placement),
+        selection: super::placement::selection(&spec.placement),
+        moved_from: String::new(),
     }
 }
 
@@ -180,6 +182,8 @@ pub fn pool(state: &State, pool: &Pool) -> v1::PoolStatus {
         ranges: state.ranges(&pool.spec.key).into_iter().map(super::usage::range).collect(),
         subnets: state.subnet_counts(&pool.spec.key).map(super::usage::subnets),
         is_subnet: state.parent_of(&pool.spec).is_some(),
+        keeps_old_order: pool.keeps_old_order,
+        stands_for: pool.stands_for.clone().unwrap_or_default(),
     }
 }
 
@@ -248,6 +252,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
         retired: !summary.is_active,
         unreported: summary.is_unreported,
         had_addresses: summary.had_addresses,
+        subnets: summary.subnets,
         retired_machines: summary.dead_machines.clone(),
         standing: match summary.report_status {
             None => v1::ReportStanding::Unspecified,

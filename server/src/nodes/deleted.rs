@@ -41,11 +41,24 @@ struct Wait {
     reason: v1::DeletionReason,
     /// Since when the node has been in every list and silent. `None` if it has called since the last list.
     since: Option<Duration>,
+    /// The same, but calls under a later name of the node do not count.
+    name_unused_since: Option<Duration>,
     /// The time of the last list before its last call. Only for people.
     heard: Option<Duration>,
 }
 
-/// Why a node cannot be retired now.
+/// A retirement that a controller asks for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Retirement<'a> {
+    pub(crate) node: &'a NodeKey,
+    /// Empty for the whole node.
+    pub(crate) machine_id: &'a str,
+    pub(crate) rule: v1::RetirementRule,
+    /// The rate limits the harm of a mistake, so it counts only if the node has addresses or may have some.
+    pub(crate) frees_addresses: bool,
+}
+
+/// Why a node cannot be retired now, or keeps its subnets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotDue {
     /// No recent list has it.
@@ -77,8 +90,12 @@ impl DeletedNodes {
         let mut list = List { received: now, retired, nodes: BTreeMap::new() };
         for node in nodes {
             let before = old.as_ref().and_then(|old| old.wait(&node.name, &node.machine_id));
-            let (since, heard) = before.map_or((None, None), |it| (it.since, it.heard));
-            let wait = Wait { reason: node.reason(), since: since.or(Some(now.elapsed)), heard };
+            let wait = Wait {
+                reason: node.reason(),
+                since: before.and_then(|it| it.since).or(Some(now.elapsed)),
+                name_unused_since: before.and_then(|it| it.name_unused_since).or(Some(now.elapsed)),
+                heard: before.and_then(|it| it.heard),
+            };
             list.nodes.entry(node.name.clone()).or_default().insert(node.machine_id.clone(), wait);
         }
         lists.insert(cluster.to_owned(), list);
@@ -94,50 +111,72 @@ impl DeletedNodes {
         self.restart(cluster, name, |_| true);
     }
 
+    /// Records a call of a node that had this name before. Its pods may still run under it, but it starts no new ones there.
+    pub(crate) fn hear_earlier_name(&self, cluster: &str, name: &str) {
+        self.change(cluster, name, |_, wait, received| {
+            (wait.since, wait.heard) = (None, Some(received))
+        });
+    }
+
     /// Begins all waits of a cluster again.
     pub(crate) fn restart_all(&self, cluster: &str) {
         let mut lists = self.lists.lock();
         let nodes = lists.get_mut(cluster).into_iter().flat_map(|list| list.nodes.values_mut());
-        nodes.flat_map(BTreeMap::values_mut).for_each(|wait| wait.since = None);
+        nodes
+            .flat_map(BTreeMap::values_mut)
+            .for_each(|wait| (wait.since, wait.name_unused_since) = (None, None));
     }
 
     fn restart(&self, cluster: &str, name: &str, is_meant: impl Fn(&str) -> bool) {
+        self.change(cluster, name, |machine_id, wait, received| {
+            if is_meant(machine_id) {
+                (wait.since, wait.name_unused_since, wait.heard) = (None, None, Some(received));
+            }
+        });
+    }
+
+    /// Changes each wait of a name. `change` gets its machine id and the time of the list too.
+    fn change(&self, cluster: &str, name: &str, change: impl Fn(&str, &mut Wait, Duration)) {
         planted!(RetiresHeardNode => return);
         let mut lists = self.lists.lock();
         let Some(List { nodes, received, .. }) = lists.get_mut(cluster) else { return };
-        for (_, wait) in nodes.get_mut(name).into_iter().flatten().filter(|(id, _)| is_meant(id)) {
-            (wait.since, wait.heard) = (None, Some(received.elapsed));
+        for (machine_id, wait) in nodes.get_mut(name).into_iter().flatten() {
+            change(machine_id, wait, received.elapsed);
         }
     }
 
-    /// Those of the nodes that could be retired now.
-    pub(crate) fn due(
-        &self,
-        cluster: &str,
-        mut nodes: Vec<v1::DeletedNode>,
-        rule: v1::RetirementRule,
-        now: Tenure,
-    ) -> Vec<v1::DeletedNode> {
-        let lists = self.lists.lock();
-        let Some(list) = lists.get(cluster) else { return Vec::new() };
-        nodes.retain(|node| self.check(list, &node.name, &node.machine_id, rule, now).is_ok());
-        nodes
+    /// Checks that a node, or one of its machines, could be retired now.
+    pub(crate) fn check_due(&self, what: Retirement<'_>, now: Tenure) -> Result<(), NotDue> {
+        self.check(self.lists.lock().get(&what.node.cluster).ok_or(NotDue::Unlisted)?, what, now)
     }
 
     /// Counts a node as retired if it is due. That is one step, so that two controllers keep one rate.
-    pub(crate) fn take(
+    pub(crate) fn take(&self, what: Retirement<'_>, now: Tenure) -> Result<(), NotDue> {
+        let mut lists = self.lists.lock();
+        let list = lists.get_mut(&what.node.cluster).ok_or(NotDue::Unlisted)?;
+        self.check(list, what, now)?;
+        if what.frees_addresses {
+            list.retired = now.elapsed;
+        }
+        list.nodes.get_mut(&what.node.name).and_then(|waits| waits.remove(what.machine_id));
+        Ok(())
+    }
+
+    /// Checks that Kubernetes has had no Node of this name for long enough, so that its empty subnets may come back. A node that
+    /// is only out of service keeps them.
+    pub(crate) fn check_subnets_due(
         &self,
         node: &NodeKey,
-        machine_id: &str,
-        rule: v1::RetirementRule,
+        after_ms: u64,
         now: Tenure,
     ) -> Result<(), NotDue> {
-        let mut lists = self.lists.lock();
-        let list = lists.get_mut(&node.cluster).ok_or(NotDue::Unlisted)?;
-        self.check(list, &node.name, machine_id, rule, now)?;
-        list.retired = now.elapsed;
-        list.nodes.get_mut(&node.name).and_then(|waits| waits.remove(machine_id));
-        Ok(())
+        let lists = self.lists.lock();
+        let list = lists.get(&node.cluster).filter(|list| self.is_recent(list, now));
+        let wait = list.and_then(|list| list.wait(&node.name, ""));
+        let wait = wait
+            .filter(|it| it.reason == v1::DeletionReason::Unspecified)
+            .ok_or(NotDue::Unlisted)?;
+        self.check_wait(wait.name_unused_since, after_ms, now)
     }
 
     /// What Kubernetes says about a node, or about the first of its old machines, and whether that has called lately.
@@ -151,24 +190,28 @@ impl DeletedNodes {
         Some((v1::DeletedNode { name, reason: wait.reason.into(), machine_id }, is_heard))
     }
 
-    fn check(
-        &self,
-        list: &List,
-        name: &str,
-        machine_id: &str,
-        rule: v1::RetirementRule,
-        now: Tenure,
-    ) -> Result<(), NotDue> {
-        let wait = list.wait(name, machine_id).filter(|_| self.is_recent(list, now));
-        let since = wait.ok_or(NotDue::Unlisted)?.since.ok_or(NotDue::TooEarly)?;
-        let after = Duration::from_millis(rule.after_ms).max(self.min_silence);
-        if now.elapsed.saturating_sub(since) < after {
-            return Err(NotDue::TooEarly);
-        }
-        if now.elapsed.saturating_sub(list.retired) < Duration::from_millis(rule.apart_ms) {
+    fn check(&self, list: &List, what: Retirement<'_>, now: Tenure) -> Result<(), NotDue> {
+        let wait =
+            list.wait(&what.node.name, what.machine_id).filter(|_| self.is_recent(list, now));
+        self.check_wait(wait.ok_or(NotDue::Unlisted)?.since, what.rule.after_ms, now)?;
+        let apart = Duration::from_millis(what.rule.apart_ms);
+        if what.frees_addresses && now.elapsed.saturating_sub(list.retired) < apart {
             return Err(NotDue::TooMany);
         }
         Ok(())
+    }
+
+    fn check_wait(
+        &self,
+        since: Option<Duration>,
+        after_ms: u64,
+        now: Tenure,
+    ) -> Result<(), NotDue> {
+        let after = Duration::from_millis(after_ms).max(self.min_silence);
+        since
+            .filter(|since| now.elapsed.saturating_sub(*since) >= after)
+            .map(drop)
+            .ok_or(NotDue::TooEarly)
     }
 
     /// A list proves that the leader had a majority, so that nodes could reach it. A long pause proves nothing: the
@@ -225,14 +268,38 @@ mod tests {
         }
 
         fn due_by(&self, rule: v1::RetirementRule) -> Vec<String> {
-            let due = self.deleted.due("k", self.listed.clone(), rule, self.now);
-            due.into_iter().map(|node| node.name + &node.machine_id).collect()
+            let is_due = |it: &&v1::DeletedNode| {
+                let what = Retirement {
+                    node: &key(&it.name),
+                    machine_id: &it.machine_id,
+                    rule,
+                    frees_addresses: true,
+                };
+                self.deleted.check_due(what, self.now).is_ok()
+            };
+            self.listed
+                .iter()
+                .filter(is_due)
+                .map(|node| node.name.clone() + &node.machine_id)
+                .collect()
         }
 
+        /// Nodes whose names begin with `empty` have no addresses.
         fn take(&self, name: &str) -> Result<(), NotDue> {
-            let node = NodeKey { cluster: "k".into(), name: name.into() };
-            self.deleted.take(&node, "", RULE, self.now)
+            let frees_addresses = !name.starts_with("empty");
+            self.deleted.take(
+                Retirement { node: &key(name), machine_id: "", rule: RULE, frees_addresses },
+                self.now,
+            )
         }
+
+        fn subnets_due(&self, name: &str) -> Result<(), NotDue> {
+            self.deleted.check_subnets_due(&key(name), RULE.after_ms, self.now)
+        }
+    }
+
+    fn key(name: &str) -> NodeKey {
+        NodeKey { cluster: "k".into(), name: name.into() }
     }
 
     #[test]
@@ -261,12 +328,40 @@ mod tests {
             let mut leader = Leader::new(&["a"]);
             leader.send(20);
             doubt(&mut leader);
-            assert!(leader.take("a").is_err(), "{number}");
+            assert!(leader.subnets_due("a").is_err() && leader.take("a").is_err(), "{number}");
             leader.send(15);
-            assert_eq!(leader.take("a"), Err(NotDue::TooEarly), "{number}");
+            assert_eq!(
+                [leader.subnets_due("a"), leader.take("a")],
+                [Err(NotDue::TooEarly); 2],
+                "{number}"
+            );
             leader.send(1);
-            assert_eq!(leader.take("a"), Ok(()), "{number}");
+            assert_eq!([leader.subnets_due("a"), leader.take("a")], [Ok(()); 2], "{number}");
         }
+    }
+
+    #[test]
+    fn subnets_come_back_from_an_earlier_name_but_not_from_a_node_that_kubernetes_has() {
+        let mut leader = Leader::new(&["renamed", "off", "replaced:old"]);
+        leader.listed[1].set_reason(v1::DeletionReason::OutOfService);
+        leader.send(16);
+        leader.deleted.hear_earlier_name("k", "renamed");
+        assert_eq!(
+            [leader.subnets_due("renamed"), leader.take("renamed")],
+            [Ok(()), Err(NotDue::TooEarly)]
+        );
+        assert_eq!(
+            ["off", "replaced"].map(|name| leader.subnets_due(name)),
+            [Err(NotDue::Unlisted); 2]
+        );
+    }
+
+    #[test]
+    fn the_rate_is_only_for_nodes_with_addresses() {
+        let mut leader = Leader::new(&["a", "b", "empty-1", "empty-2"]);
+        leader.send(16);
+        let taken = ["empty-1", "a", "empty-2", "b"].map(|name| leader.take(name));
+        assert_eq!(taken, [Ok(()), Ok(()), Ok(()), Err(NotDue::TooMany)]);
     }
 
     #[test]

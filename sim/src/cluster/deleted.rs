@@ -1,5 +1,6 @@
 //! Two controllers name nodes as deleted, and retire them when the leader says so: the dead nodes, and further ones without
-//! pods, whose agents go on calling for a while.
+//! pods, whose agents go on calling for a while. In some runs with racks they also name the living nodes, and release the empty
+//! subnets of those that are silent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::controller_client::ControllerClient;
 use quorate_proto::v1::ipam_client::IpamClient;
 use rand::Rng;
-use tonic::Code;
+use tonic::{Code, Response};
 
 use super::Cluster;
 use super::operator::{NAME, revision, timed};
@@ -34,10 +35,19 @@ const SILENT_RETIRED: &str = "controller: retires a node that has stopped callin
 const REFUSED: &str = "controller: a retirement is refused";
 const AFTER_RESTORE: &str = "controller: retires a node after a restore";
 const AFTER_OLD_VOLUMES: &str = "controller: retires a node after old volumes";
+const SUBNET_RELEASED: &str = "controller: releases a subnet";
+const RELEASED_AFTER_LOSS: &str = "controller: releases a subnet after a loss";
 
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 5] =
-    [DEAD_RETIRED, SILENT_RETIRED, REFUSED, AFTER_RESTORE, AFTER_OLD_VOLUMES];
+pub(crate) const STEPS: [&str; 7] = [
+    DEAD_RETIRED,
+    SILENT_RETIRED,
+    REFUSED,
+    AFTER_RESTORE,
+    AFTER_OLD_VOLUMES,
+    SUBNET_RELEASED,
+    RELEASED_AFTER_LOSS,
+];
 
 /// The names of the nodes without pods that are not known to be retired.
 type Deleted = Arc<Mutex<BTreeSet<String>>>;
@@ -46,9 +56,12 @@ impl Cluster {
     /// Starts the controllers and their nodes, if the plan has them.
     pub fn start_controllers(&self) {
         let deleted = Deleted::default();
-        for number in (0..2).filter(|_| self.plan().deletes_nodes) {
+        for number in (0..2).filter(|_| self.plan().deletes_nodes || self.plan().changes_racks()) {
             let (cluster, names) = (self.clone(), deleted.clone());
             world::spawn(0, async move { cluster.run_controller(&names).await });
+            if !self.plan().deletes_nodes {
+                continue;
+            }
             let (cluster, names) = (self.clone(), deleted.clone());
             world::spawn(0, async move {
                 for turn in (0_u32..).take_while(|_| !cluster.is_winding_down()) {
@@ -94,20 +107,52 @@ impl Cluster {
             }
             let renamed = self.nodes().into_iter().flat_map(|node| node.earlier_names());
             let names = self.dead_nodes().into_iter().chain(renamed).chain(deleted.lock().clone());
-            let nodes = names.map(|name| v1::DeletedNode { name, ..Default::default() }).collect();
-            let cluster = crate::wire::CLUSTER.to_owned();
-            let request =
-                v1::PublishDeletedNodesRequest { cluster, nodes, rule: Some(RULE), status: None };
+            let gone = Vec::from_iter(names);
+            let living = self.node_names().into_iter().filter(|_| self.plan().changes_racks());
+            let request = v1::PublishDeletedNodesRequest {
+                cluster: crate::wire::CLUSTER.to_owned(),
+                nodes: gone
+                    .iter()
+                    .cloned()
+                    .chain(living)
+                    .map(|name| v1::DeletedNode { name, ..Default::default() })
+                    .collect(),
+                rule: self.plan().deletes_nodes.then_some(RULE),
+                status: None,
+                subnets_after_ms: self.plan().changes_racks().then_some(RULE.after_ms),
+            };
             let mut client = ControllerClient::new(self.any_replica());
             let Ok(answer) = client.publish_deleted_nodes(timed(request, PATIENCE)).await else {
                 continue;
             };
-            for due in answer.into_inner().due {
+            let answer = answer.into_inner();
+            for node in answer.with_empty_subnets {
+                pause(0, 100).await;
+                self.release_subnets(node, survived).await;
+            }
+            for due in answer.due.into_iter().filter(|due| gone.contains(&due.name)) {
                 // The node may call while a controller asks Kubernetes once more.
                 pause(0, 100).await;
                 self.retire_deleted(due.name, deleted, survived).await;
             }
         }
+    }
+
+    async fn release_subnets(&self, node: String, survived: Option<Disaster>) {
+        let request =
+            v1::ReleaseSubnetsRequest { node: Some(node_to_wire(&node)), after_ms: RULE.after_ms };
+        let call = self.begin(Action::ReleaseSubnets { node });
+        let mut client = ControllerClient::new(self.any_replica());
+        let answer =
+            client.release_subnets(timed(request, PATIENCE)).await.map(Response::into_inner);
+        if answer.as_ref().is_ok_and(|it| !it.released.is_empty()) {
+            self.record_step(if survived.is_some() {
+                RELEASED_AFTER_LOSS
+            } else {
+                SUBNET_RELEASED
+            });
+        }
+        self.end_change(call, answer.map(|it| it.header));
     }
 
     async fn retire_deleted(&self, node: String, deleted: &Deleted, survived: Option<Disaster>) {

@@ -1,5 +1,6 @@
 //! The operator of a run with racks: declares limited pools and a subnet for each node, moves nodes between racks, and
-//! deletes subnets, so that they go to other nodes. Some it declares, with a gateway of their own.
+//! deletes subnets, so that they go to other nodes. Some it declares, with a gateway of their own. In some runs it also moves
+//! pools to other networks.
 
 use futures::future::join_all;
 use ipnet::{IpAdd, Ipv4Net};
@@ -39,6 +40,19 @@ pub(crate) const LIKE_SUBNET: &str = "10.21.0.4-10.21.0.5/29";
 const PARENT: Ipv4Net = network(21, 0, 26);
 /// Which address of a subnet the parent makes its gateway.
 const GATEWAY_INDEX: u32 = 1;
+/// A second parent, in the runs whose pools move.
+pub(crate) const LANE: &str = "lane";
+/// The two networks of each pool that moves. No range is over them, since a loss can leave one of the two without its limit.
+const MOVING: [(&str, [Ipv4Net; 2]); 2] = [
+    ("tenant", [network(20, 40, 29), network(20, 48, 29)]),
+    (LANE, [network(22, 0, 26), network(22, 64, 26)]),
+];
+
+const MOVED: &str = "racks: pools move";
+const MOVED_IN_RECOVERY: &str = "racks: pools move during a recovery";
+/// What happens here. A campaign must have seen all of it.
+pub(crate) const STEPS: [&str; 2] = [MOVED, MOVED_IN_RECOVERY];
+
 /// The key of the label.
 const RACK: &str = "example.com/rack";
 
@@ -60,6 +74,7 @@ pub(crate) fn excluded(plan: Racks) -> Option<Ipv4Net> {
     (plan.prefix == 29).then_some(EXCLUDED)
 }
 
+/// A pool that moves is there with each of its networks.
 fn pools(plan: Racks) -> Vec<LimitedPool> {
     let limits = [
         (network(20, 0, 29), Limit::Rack("a")),
@@ -68,7 +83,12 @@ fn pools(plan: Racks) -> Vec<LimitedPool> {
         (network(20, 40, 29), Limit::Namespace(TENANT)),
     ];
     let members = MEMBERS.into_iter().zip(limits);
-    let all = members.chain([(RAIL, (PARENT, Limit::Subnets { prefix: plan.prefix }))]);
+    let subnets = Limit::Subnets { prefix: plan.prefix };
+    let [(tenant, [_, second]), (lane, lanes)] = MOVING;
+    let moved = [(tenant, (second, Limit::Namespace(TENANT)))]
+        .into_iter()
+        .chain(lanes.map(|it| (lane, (it, subnets))));
+    let all = members.chain([(RAIL, (PARENT, subnets))]).chain(moved.filter(|_| plan.changes));
     let pool = |(name, (cidr, limit)): (_, (Ipv4Net, _))| {
         let exclude = excluded(plan).filter(|net| cidr.contains(net)).map(Into::into);
         LimitedPool { name, cidr: cidr.into(), exclude, limit }
@@ -98,6 +118,30 @@ fn to_wire(pool: &LimitedPool, cool_down_ms: u64) -> v1::PoolSpec {
     }
 }
 
+/// The same for a run whose pools move; `None` for the network that a pool leaves. `side` is that of the others.
+fn to_wire_with_changes(
+    pool: &LimitedPool,
+    cool_down_ms: u64,
+    side: usize,
+) -> Option<v1::PoolSpec> {
+    let mut spec = to_wire(pool, cool_down_ms);
+    if let Some((_, networks)) = MOVING.iter().find(|(name, _)| *name == pool.name) {
+        spec.moved_from = Some(networks[1 - side].to_string()).filter(|left| *left != spec.cidr)?;
+    }
+    let labels = std::mem::take(&mut spec.placement.get_or_insert_default().node_labels);
+    let one_of_two = |v1::Label { key, value }| v1::LabelValues {
+        key,
+        values: vec![value, "unused".to_owned()],
+    };
+    let priority = matches!(pool.limit, Limit::Namespace(_)).then_some(1);
+    spec.selection = Some(v1::Selection {
+        node_selector: labels.into_iter().map(one_of_two).collect(),
+        priority,
+        ..Default::default()
+    });
+    Some(spec)
+}
+
 /// The list must not be empty.
 fn any_of<T: Clone>(all: &[T]) -> T {
     all[world::rng(|rng| rng.random_range(0..all.len()))].clone()
@@ -112,7 +156,7 @@ impl Cluster {
     pub fn start_racks(&self) {
         let Some(plan) = self.plan().racks else { return };
         let named = pools(plan).into_iter().flat_map(|pool| {
-            let group = (pool.name != RAIL).then(|| (GROUP.to_owned(), pool.cidr));
+            let group = MEMBERS.contains(&pool.name).then(|| (GROUP.to_owned(), pool.cidr));
             group.into_iter().chain([(pool.name.to_owned(), pool.cidr)])
         });
         let ranges = [OVER_RACKS, OVER_RAIL].map(|range| (range.to_string(), range.into()));
@@ -163,10 +207,25 @@ impl Cluster {
     /// Returns whether that has succeeded.
     async fn declare(&self, plan: Racks) -> bool {
         let declared = pools(plan);
-        let pools = declared.iter().map(|pool| to_wire(pool, self.plan().cool_down_ms)).collect();
+        let cool_down_ms = self.plan().cool_down_ms;
+        let pools = if plan.changes {
+            let side = usize::from(chance(50));
+            declared
+                .iter()
+                .filter_map(|pool| to_wire_with_changes(pool, cool_down_ms, side))
+                .collect()
+        } else {
+            declared.iter().map(|pool| to_wire(pool, cool_down_ms)).collect()
+        };
         let call = self.begin(Action::Declare(declared));
         let request = v1::ApplyPoolsRequest { pools, ..Default::default() };
         let answer = self.ask(request, AdminClient::apply_pools).await;
+        let has_moved = |it: &v1::PoolChange| {
+            it.before.as_ref().zip(it.after.as_ref()).is_some_and(|(old, new)| old.cidr != new.cidr)
+        };
+        if answer.as_ref().is_ok_and(|done| done.pools.iter().any(has_moved)) {
+            self.record_step(if self.is_recovering() { MOVED_IN_RECOVERY } else { MOVED });
+        }
         let is_done = answer.is_ok();
         self.end_change(call, answer.map(|done| done.header));
         is_done
@@ -176,7 +235,7 @@ impl Cluster {
         *self.0.drain.lock()
     }
 
-    /// A node gets the lowest free subnet.
+    /// A node mostly gets one of the lowest subnets.
     fn used_subnets(&self, plan: Racks) -> Vec<Ipv4Net> {
         PARENT.subnets(plan.prefix).into_iter().flatten().take(self.plan().nodes).collect()
     }
@@ -228,7 +287,7 @@ impl Cluster {
         self.end_change(call, answer.map(|done| done.into_inner().header));
     }
 
-    fn end_change(&self, call: u64, answer: Result<Option<v1::Header>, Status>) {
+    pub(super) fn end_change(&self, call: u64, answer: Result<Option<v1::Header>, Status>) {
         let answer = match answer {
             Ok(header) => Answer::Done { revision: revision(header) },
             Err(status) if [Code::NotFound, Code::FailedPrecondition].contains(&status.code()) => {

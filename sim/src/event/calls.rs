@@ -90,6 +90,11 @@ pub enum Action {
     },
     /// Deletion of a subnet, whichever node has it.
     DeleteSubnet(IpNet),
+    /// A controller releases the empty subnets of a node.
+    ReleaseSubnets {
+        /// Its name.
+        node: String,
+    },
     /// Change of the handover of the range that whereabouts has.
     SetHandover(HandoverStep),
     /// Retirement of a dead node, which releases its addresses.

@@ -142,6 +142,7 @@ impl Coverage {
             .chain(upkeep::STEPS)
             .chain(enrolment::STEPS)
             .chain(deleted::STEPS)
+            .chain(racks::STEPS)
             .chain(skipped::STEPS)
             .chain(careless::STEPS)
             .chain(members::STEPS)

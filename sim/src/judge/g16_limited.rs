@@ -44,6 +44,7 @@ impl Limits {
                     Action::Declare(_)
                     | Action::Label { .. }
                     | Action::DeleteSubnet(_)
+                    | Action::ReleaseSubnets { .. }
                     | Action::RetireNode { .. },
                 ..
             } => self.changes.push(*call),
@@ -137,7 +138,7 @@ impl Limits {
         let nodes = [&one.owner.node, &two.owner.node];
         let mut causes = self.calls(history).filter(|call| match &call.action {
             Action::DeleteSubnet(deleted) => *deleted == subnet,
-            Action::RetireNode { node } => nodes.contains(&node),
+            Action::RetireNode { node } | Action::ReleaseSubnets { node } => nodes.contains(&node),
             _ => false,
         });
         let since = one.during.0.min(two.during.0);

@@ -310,6 +310,7 @@ impl RunHistory {
             | Action::Declare(_)
             | Action::Label { .. }
             | Action::DeclareSubnet { .. }
+            | Action::ReleaseSubnets { .. }
             | Action::DeleteSubnet(_) => {}
         }
         let (action, known_before) = (action.clone(), self.newest);

@@ -77,11 +77,7 @@ impl Plan {
             racks: None,
             claims: None,
         };
-        plan.add_parts(rng);
-        plan.add_rules_of_version_4(rng);
-        plan.vary_agents(rng);
-        plan.add_mistakes(rng);
-        plan.add_procedure(rng);
+        plan.add_features(rng);
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.drop_faults_beyond_the_guarantees();
         plan
@@ -270,7 +266,30 @@ impl Plan {
             drain_ms,
             swaps_gateways,
             loses_leader,
+            changes: false,
         });
+    }
+
+    /// A new feature draws last, so that the rest of each seed's plan stays as it is.
+    fn add_features(&mut self, rng: &mut SmallRng) {
+        self.add_parts(rng);
+        self.add_rules_of_version_4(rng);
+        self.vary_agents(rng);
+        self.add_mistakes(rng);
+        self.add_procedure(rng);
+        self.add_changes_of_racks(rng);
+    }
+
+    /// They need cluster version 4 from the start.
+    fn add_changes_of_racks(&mut self, rng: &mut SmallRng) {
+        let is_newest = !self.has(FaultKind::Upgrade);
+        if let Some(racks) = &mut self.racks {
+            racks.changes = is_newest && rng.random_bool(0.5);
+        }
+        if self.changes_racks() && self.losses + self.healings == 0 {
+            let at_ms = rng.random_range(50..self.load_ms);
+            self.faults.push(Fault::silent_node(at_ms, rng.random()));
+        }
     }
 
     fn add_rules_of_version_4(&mut self, rng: &mut SmallRng) {

@@ -11,8 +11,8 @@ use rand::seq::IndexedRandom;
 use super::kubelet;
 use super::networks::{Network, Pod, is_bridged};
 use crate::cluster::racks::{
-    Drain, GROUP, LIKE_SUBNET, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT, WIDER_THAN_SUBNET,
-    excluded,
+    Drain, GROUP, LANE, LIKE_SUBNET, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT,
+    WIDER_THAN_SUBNET, excluded,
 };
 use crate::event::{Attachment, RunEvent};
 use crate::node::Node;
@@ -129,6 +129,7 @@ fn slots(node: &Node) -> Vec<String> {
         6 if keeps_parent => vec![OVER_RAIL.to_string()],
         7 => vec![GROUP.to_owned(), RAIL.to_owned()],
         8 if has_excluded => vec![WIDER_THAN_SUBNET.to_owned()],
+        9..12 if node.cluster().plan().changes_racks() => vec![LANE.to_owned()],
         _ => vec![RAIL.to_owned()],
     })
 }

@@ -3,6 +3,7 @@
 //! The comments of the fields are the descriptions in the CRDs, which `kubectl explain` shows.
 
 mod placement;
+mod selector;
 mod values;
 
 use std::net::IpAddr;
@@ -15,8 +16,9 @@ use schemars::{JsonSchema, Schema, json_schema};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::parse;
-use placement::{Labels, Namespace, PerNodeEntry};
+use crate::parse::{self, Exclusion};
+use placement::{Labels, Namespace, PerNodeEntry, Priority};
+use selector::Selector;
 use values::{Advice, Given, Parsed, Scalar, Several, Short, text_with_rule, value, values};
 
 /// The settings of a pool. One that is left out gets its default, except `disabled`.
@@ -28,13 +30,15 @@ pub struct PoolEntry {
     /// The name by which networks ask for the pool. Default: the name of the object, or the CIDR for a pool with a group
     /// and one node.
     name: Given<String>,
-    /// The network, such as 10.20.0.0/16. It can only be widened.
+    /// The network, such as 10.20.0.0/16. It can be widened. Any other change needs movedFrom.
     cidr: Parsed<IpNet>,
+    /// If the pool still has this network, move it to cidr. Its pods keep their addresses, in a disabled pool NAME-old.
+    moved_from: Given<IpNet>,
     /// The first address that may be assigned. Default: the first usable one.
     first: Given<AddressOrNone>,
     /// The last address that may be assigned. Default: the last usable one.
     last: Given<AddressOrNone>,
-    /// Addresses and networks that the pool does not assign.
+    /// Addresses, networks and ranges such as 10.20.0.8-10.20.0.15 that the pool does not assign.
     exclude: Several<Exclusion>,
     /// The gateway of the pods.
     gateway: Given<AddressOrNone>,
@@ -60,8 +64,14 @@ pub struct PoolEntry {
     nodes: Several<v1::Node>,
     /// Only for pods on nodes that have all these labels.
     node_labels: Option<Labels>,
+    /// Only for pods on nodes whose labels exist, or have one of several values.
+    node_selector: Option<Selector>,
     /// Only for pods in these namespaces, each as NAMESPACE or CLUSTER/NAMESPACE.
     namespaces: Several<Namespace>,
+    /// The pools of a group with a higher priority are tried first. Default: 0.
+    priority: Given<Priority>,
+    /// For the old network of a pool that has moved: the name of that pool. The move sets it.
+    former_name: Given<String>,
     /// Give each node a subnet of this pool.
     per_node: Option<PerNodeEntry>,
     // The other keys of `pool show`. Counts must be numbers: `cooling: 5m` must not pass for a setting.
@@ -192,13 +202,15 @@ impl From<PoolEntry> for v1::PoolSpec {
             scope,
         };
         let is_saved = pool.created.is_some() || pool.updated.is_some();
+        let selector = pool.node_selector.unwrap_or_default();
         v1::PoolSpec {
+            moved_from: pool.moved_from.map(|net| net.0.to_string()).unwrap_or_default(),
             space: value(pool.space),
             name: value(pool.name),
             cidr: pool.cidr.0.to_string(),
             first: value(pool.first).text(),
             last: value(pool.last).text(),
-            exclude: values(pool.exclude).map(|one| one.0).collect(),
+            exclude: values(pool.exclude).flat_map(|one| one.0).collect(),
             gateway: value(pool.gateway).text(),
             allocate_gateway: value(pool.allocate_gateway),
             whole_prefix: value(pool.whole_prefix),
@@ -218,9 +230,14 @@ impl From<PoolEntry> for v1::PoolSpec {
             placement: Some(v1::Placement {
                 group: value(pool.group),
                 nodes: values(pool.nodes).collect(),
-                node_labels: pool.node_labels.unwrap_or_default().0,
+                node_labels: [pool.node_labels.unwrap_or_default().0, selector.labels].concat(),
                 namespaces: values(pool.namespaces).map(|one| one.0).collect(),
                 per_node: pool.per_node.map(Into::into),
+            }),
+            selection: Some(v1::Selection {
+                node_selector: selector.conditions,
+                priority: pool.priority.map(|it| it.0.0),
+                former_name: value(pool.former_name),
             }),
         }
     }
@@ -325,11 +342,9 @@ impl Scalar for Count {
     }
 }
 
-struct Exclusion(String);
-
 impl Scalar for Exclusion {
     fn read(text: &str) -> Result<Self, Advice> {
-        Ok(Self(parse::exclusion(text.trim())?))
+        Ok(parse::exclusion(text.trim())?)
     }
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 
 use quorate_proto::limits::MAX_LABELS;
 use quorate_proto::v1;
+use quorate_text::words::excerpt;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -57,15 +58,20 @@ impl<'de> Visitor<'de> for Labels {
         while let Some(Parsed::<String>(key)) = entries.next_key()? {
             if key.contains('=') || ["matchLabels", "matchExpressions"].contains(&key.as_str()) {
                 return Err(de::Error::custom(
-                    "write nodeLabels as keys with values, such as {rack: r12}",
+                    "write labels as keys with values, such as {rack: r12}. A selector of Kubernetes belongs in nodeSelector",
                 ));
             }
             // The labels of roles have no value.
-            let value: String = value(entries.next_value()?);
+            let invalid = |why: &dyn fmt::Display| {
+                de::Error::custom(format!("invalid label {:?} ({why})", excerpt(&key, 100)))
+            };
+            let several = "it needs a single value. For one of several, use nodeSelector with the operator In";
+            let value: String =
+                value(entries.next_value().map_err(|_not_a_value| invalid(&several))?);
             if self.0.len() == MAX_LABELS {
                 return Err(de::Error::custom(format!("a pool has more than {MAX_LABELS} labels")));
             }
-            self.0.push(parse::label_of(&key, &value).map_err(de::Error::custom)?);
+            self.0.push(parse::label_of(&key, &value).map_err(|why| invalid(&why))?);
         }
         Ok(self)
     }
@@ -88,6 +94,18 @@ impl JsonSchema for Labels {
                 "message": "a label has no value: write one, or \"\" for an empty one",
             }],
         })
+    }
+}
+
+pub(super) struct Priority(pub(super) i32);
+
+impl Scalar for Priority {
+    fn read(text: &str) -> Result<Self, Advice> {
+        Ok(Self(parse::priority(text)?))
+    }
+
+    fn schema() -> Schema {
+        json_schema!({"type": "integer", "minimum": i32::MIN, "maximum": i32::MAX})
     }
 }
 

@@ -1,10 +1,17 @@
-//! Checks of subnets, and of the labels that pools depend on.
+//! Checks of subnets, limits, groups and moves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ipnet::IpNet;
+use quorate_proto::v1;
+use quorate_text::words::counted;
 
 use super::diagnosis::Check;
 use super::diagnosis::Severity::{Note, Warning};
 use super::survey::{Survey, name};
-use crate::query::placement::placement_of;
-use crate::view::placement::node_name;
+use crate::limits::{KnownNodes, Unfit};
+use crate::query::placement::{former_name, group_of, groups_in_old_order, placement_of};
+use crate::view::placement::{absences, node_name};
 
 const PAGE: &str = "docs/operate/topology.md#when-no-pool-fits";
 /// A smaller subnet, such as that of a rail, is meant to be full.
@@ -16,15 +23,77 @@ fn is_nearly_all(part: u64, all: u64) -> bool {
 
 /// Adds the findings to the check of the pools.
 pub(super) fn add_to(check: Check, survey: &Survey) -> Check {
+    let pools = survey.pools.as_deref().unwrap_or_default();
+    let remainders = pools.iter().filter(|pool| !former_name(pool).is_empty());
+    limits(subnets(check, survey), survey)
+        .find(
+            Note,
+            "Groups keep the order of release 0.3.0, in which a more specific pool can come later. To switch a group to \
+             the new order, give one of its pools a priority: `quoratectl pool update POOL --priority 0`.",
+            "docs/operate/upgrade.md#the-order-in-groups",
+            groups_in_old_order(pools),
+        )
+        .find(
+            Note,
+            "Pools have moved, and their old networks are still there. Restart the pods there, then run `quoratectl pool move` \
+             again. It deletes an old network once that is certain to be empty.",
+            "docs/operate/pools.md#move-a-pool",
+            remainders.map(|pool| format!("{}: {} in use", name(pool), counted(pool.allocated, "address"))),
+        )
+        .find(
+            Warning,
+            "Pods have addresses of a network that their pool does not have. If a restore has undone a move, move the pool \
+             again. Otherwise restart these pods.",
+            "docs/operate/pools.md#move-a-pool",
+            outside_their_pools(pools),
+        )
+}
+
+/// The networks that nodes have reported for a pool that exists, and has another one.
+fn outside_their_pools(pools: &[v1::PoolStatus]) -> impl Iterator<Item = String> {
+    let network = |spec: &v1::PoolSpec| spec.cidr.parse::<IpNet>().ok();
+    let specs = pools.iter().flat_map(|pool| &pool.spec);
+    let by_name = BTreeMap::from_iter(specs.map(|spec| ((&spec.space, &spec.name), spec)));
+    pools.iter().filter(|pool| pool.allocated > 0).filter_map(move |pool| {
+        let reported = pool.spec.as_ref()?;
+        let named = by_name.get(&(&reported.space, &pool.stands_for))?;
+        (!network(named)?.contains(&network(reported)?)).then(|| {
+            let used = counted(pool.allocated, "address");
+            format!(
+                "{}:{} has {}: {used} in use in {}",
+                named.space, named.name, named.cidr, reported.cidr
+            )
+        })
+    })
+}
+
+/// Whether two parents of one group are for the same pods, so that a new node can use either.
+fn are_alternatives(one: &v1::PoolStatus, other: &v1::PoolStatus) -> bool {
+    let limits = |pool: &v1::PoolStatus| {
+        let spec = pool.spec.clone()?;
+        let placement = v1::Placement { per_node: None, ..spec.placement? };
+        Some((
+            spec.space,
+            spec.cidr.contains(':'),
+            placement,
+            spec.selection.unwrap_or_default().node_selector,
+        ))
+    };
+    !group_of(one).is_empty() && group_of(one) == group_of(other) && limits(one) == limits(other)
+}
+
+fn subnets(check: Check, survey: &Survey) -> Check {
     let enabled =
         survey.pools.iter().flatten().filter(|pool| !pool.spec.iter().any(|spec| spec.disabled()));
     let parents = enabled
         .filter_map(|pool| Some((pool, pool.subnets?, placement_of(pool)?.per_node.as_ref()?)));
-    let running_out = parents
+    let (nearly_full, with_room): (Vec<_>, Vec<_>) = parents
         .clone()
-        .filter(|(_, counts, per_node)| {
-            !per_node.declared_only && is_nearly_all(counts.assigned, counts.capacity)
-        })
+        .filter(|(_, _, per_node)| !per_node.declared_only)
+        .partition(|(_, counts, _)| is_nearly_all(counts.assigned, counts.capacity));
+    let running_out = nearly_full
+        .iter()
+        .filter(|(pool, ..)| !with_room.iter().any(|(other, ..)| are_alternatives(pool, other)))
         .map(|(pool, counts, _)| {
             format!("{}: {} of {} assigned", name(pool), counts.assigned, counts.capacity)
         });
@@ -58,6 +127,50 @@ pub(super) fn add_to(check: Check, survey: &Survey) -> Check {
         )
         .find(
             Note,
+            "Nodes that may be gone have subnets. The controller releases the empty ones of deleted nodes, unless the \
+             last recovery has not heard the node. For all others, run `quoratectl node retire` if the machine is gone.",
+            "docs/operate/topology.md#nodes-that-come-and-go",
+            subnets_of_absent_nodes(survey),
+        )
+}
+
+fn subnets_of_absent_nodes(survey: &Survey) -> impl Iterator<Item = String> {
+    let absent = absences(survey.agents.as_deref().unwrap_or_default());
+    survey.subnets.iter().filter(|subnet| subnet.inline).filter_map(move |subnet| {
+        let node = node_name(placement_of(subnet)?.nodes.first()?);
+        let (why, used) = (absent.get(&node)?, counted(subnet.allocated, "address"));
+        Some(format!(
+            "{node}: {why}; {} of {}, {used} in use",
+            subnet.spec.as_ref()?.cidr,
+            group_of(subnet)
+        ))
+    })
+}
+
+fn limits(check: Check, survey: &Survey) -> Check {
+    const UNFIT: &str = "docs/operate/topology.md#a-limit-that-fits-no-node";
+    let called = survey
+        .agents
+        .iter()
+        .flatten()
+        .filter(|agent| agent.deleted.is_none())
+        .flat_map(|agent| &agent.node);
+    let known = KnownNodes::new(called, survey.labelled.as_deref().unwrap_or_default());
+    let declared = survey.pools.iter().flatten().chain(&survey.subnets).filter(|pool| !pool.inline);
+    // Without a leader, the nodes that have called are not known.
+    let specs = Vec::from_iter(
+        declared
+            .flat_map(|pool| &pool.spec)
+            .filter(|spec| !spec.disabled() && survey.agents.is_some()),
+    );
+    let (mistyped, others): (Vec<_>, Vec<_>) =
+        known.unfit(&specs).into_iter().partition(|it| it.is_mistyped);
+    let text = |Unfit { pool, problem, .. }| format!("{}:{}: {problem}", pool.space, pool.name);
+    check
+        .find(Warning, "Limits of pools fit no known node, and seem to be mistyped.", UNFIT, mistyped.into_iter().map(text))
+        .find(Note, "Limits of pools fit no known node. That is right if those nodes are yet to come.", UNFIT, others.into_iter().map(text))
+        .find(
+            Note,
             "Pools depend on labels, and those of these nodes have not been set. Their pods get no address from such a \
              pool or its group: run `quoratectl node label`.",
             PAGE,
@@ -69,5 +182,9 @@ fn without_labels(survey: &Survey) -> impl Iterator<Item = String> {
     // The controller has removed the labels of deleted nodes.
     let agents = survey.agents.iter().flatten().filter(|agent| agent.deleted.is_none());
     let nodes = agents.filter_map(|agent| agent.node.as_ref()).map(node_name);
-    nodes.filter(|node| survey.labelled.as_ref().is_some_and(|labelled| !labelled.contains(node)))
+    let labelled = survey
+        .labelled
+        .as_ref()
+        .map(|all| BTreeSet::from_iter(all.iter().flat_map(|it| &it.node).map(node_name)));
+    nodes.filter(move |node| labelled.as_ref().is_some_and(|labelled| !labelled.contains(node)))
 }

@@ -1,6 +1,6 @@
 //! Reads what `doctor` judges. A part that cannot be read does not stop the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{Endpoint, Reason};
@@ -8,7 +8,7 @@ use quorate_ctl_recovery::Reports;
 use quorate_proto::v1::{self, Consistency};
 
 use crate::error::{Error, Result};
-use crate::query::placement::placement_of;
+use crate::query::placement::label_conditions;
 use crate::query::replicas::{Answer, ask_responsive};
 use crate::query::{self, WATCHING_VERSION, spaces};
 use crate::session::Session;
@@ -16,7 +16,6 @@ use crate::time;
 use crate::view::cluster::ClusterStatus;
 use crate::view::duplicate::Duplicates;
 use crate::view::parts::range_name;
-use crate::view::placement::node_name;
 
 /// How far back refused ADDs count.
 pub(super) const RECENT_MS: u64 = 10 * 60_000;
@@ -51,8 +50,10 @@ pub struct Survey {
     pub old_conflicts: Vec<v1::Reservation>,
     /// Of all spaces.
     pub pools: Option<Vec<v1::PoolStatus>>,
-    /// The nodes whose labels have been set, as `CLUSTER/NODE`. Read only if a pool depends on labels.
-    pub labelled: Option<BTreeSet<String>>,
+    /// Of all parents. Empty until [`Survey::read_subnets`] is called.
+    pub(crate) subnets: Vec<v1::PoolStatus>,
+    /// The nodes whose labels have been set. Read only if a pool depends on labels.
+    pub labelled: Option<Vec<v1::NodeLabels>>,
     /// Those that are open.
     pub handovers: Vec<v1::Handover>,
     /// The hourly counts of the fullest pools.
@@ -164,11 +165,17 @@ impl Survey {
     }
 
     async fn read_labels(&mut self, session: &Session) {
-        let mut limits = self.pools.iter().flatten().filter_map(placement_of);
-        if limits.any(|limits| !limits.node_labels.is_empty()) {
-            let read = self.keep(query::placement::labels(session, None).await);
-            self.labelled = read
-                .map(|all| all.iter().filter_map(|one| one.node.as_ref()).map(node_name).collect());
+        let mut specs = self.pools.iter().flatten().flat_map(|pool| &pool.spec);
+        if specs.any(|spec| label_conditions(spec).next().is_some()) {
+            self.labelled = self.keep(query::placement::labels(session, None).await);
+        }
+    }
+
+    /// Reads the subnets too. There can be tens of thousands, which is too many for a page that is reloaded all the time.
+    pub async fn read_subnets(&mut self, session: &Session) {
+        if self.pools.iter().flatten().any(|pool| pool.subnets.is_some_and(|it| it.assigned > 0)) {
+            let read = query::placement::subnets(&self.session(session), Default::default()).await;
+            self.subnets = self.keep(read).unwrap_or_default();
         }
     }
 

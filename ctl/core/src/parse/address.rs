@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use ipnet::{IpNet, ip_mask_to_prefix};
-use quorate_netconf::addresses::Span;
+use quorate_netconf::addresses::{AddressSet, Span};
 use quorate_netconf::config::address::{parse_cidr, parse_ip};
 use quorate_text::words::is_invisible;
 
@@ -12,6 +12,10 @@ use super::ParseError;
 /// A value, or `None` if the text is empty, which clears a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OrNone<T>(pub Option<T>);
+
+/// Addresses and networks that a pool does not assign, each in its usual notation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exclusion(pub Vec<String>);
 
 /// A route of a pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,17 +69,22 @@ pub fn cidr(text: &str) -> Result<IpNet, ParseError> {
     if net.addr() == net.network() { Ok(net) } else { Err(ParseError::HostBits(net.trunc())) }
 }
 
-/// An address or a network in its usual notation; empty for "none".
-pub fn exclusion(text: &str) -> Result<String, ParseError> {
+/// An address, a network or `FIRST-LAST`, as the addresses and networks that a pool excludes. Empty text has none.
+pub fn exclusion(text: &str) -> Result<Exclusion, ParseError> {
     if text.is_empty() {
-        return Ok(String::new());
+        return Ok(Exclusion(Vec::new()));
     }
-    match cidr(text) {
-        Ok(net) => Ok(net.to_string()),
+    if text.contains(['-', '–']) {
+        let nets = AddressSet::of([range(text)?]).nets();
+        return Ok(Exclusion(nets.iter().map(ToString::to_string).collect()));
+    }
+    let one = match cidr(text) {
+        Ok(net) => net.to_string(),
         // whereabouts would exclude the whole network, and NetBox would mean one address.
-        Err(error @ ParseError::HostBits(_)) => Err(error),
-        Err(_) => host(text).map(|address| address.to_string()).or(Err(ParseError::Exclusion)),
-    }
+        Err(error @ ParseError::HostBits(_)) => return Err(error),
+        Err(_) => host(text).or(Err(ParseError::Range))?.to_string(),
+    };
+    Ok(Exclusion(vec![one]))
 }
 
 /// `DST` or `DST,GW`.
@@ -169,9 +178,17 @@ mod tests {
 
     #[test]
     fn exclusions_and_routes() {
-        assert_eq!(exclusion("10.0.0.1"), Ok("10.0.0.1".into()));
-        assert_eq!(exclusion("10.0.0.0/30"), Ok("10.0.0.0/30".into()));
-        assert_eq!(exclusion("10.0.0.0-3"), Err(ParseError::Exclusion));
+        let excluded = |text| exclusion(text).map(|all| all.0.join(" "));
+        assert_eq!(excluded("10.0.0.1"), Ok("10.0.0.1".into()));
+        assert_eq!(excluded("10.0.0.0/30"), Ok("10.0.0.0/30".into()));
+        assert_eq!(excluded("10.0.0.0-3"), Ok("10.0.0.0/30".into()));
+        assert_eq!(
+            excluded("10.0.0.10 – 10.0.0.16"),
+            Ok("10.0.0.10/31 10.0.0.12/30 10.0.0.16/32".into())
+        );
+        assert_eq!(excluded("fd00::2-fd00::4"), Ok("fd00::2/127 fd00::4/128".into()));
+        assert_eq!(excluded("10.0.0"), Err(ParseError::Range));
+        assert!(matches!(exclusion("10.0.0.9-10.0.0.1"), Err(ParseError::RangeOrder { .. })));
         assert!(matches!(exclusion("10.0.0.1/30"), Err(ParseError::HostBits(_))));
 
         assert_eq!(route("0.0.0.0/0").unwrap().0.unwrap().gw, None);

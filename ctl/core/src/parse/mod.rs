@@ -13,8 +13,11 @@ use quorate_text::duration;
 use crate::error::PartError;
 use crate::view::parts::ResourceClaim;
 
-pub use address::{OrNone, Route, address, cidr, exclusion, host, range, route};
-pub use placement::{index, indexes, label, label_of, namespace, node_of_pool, prefix};
+pub use address::{Exclusion, OrNone, Route, address, cidr, exclusion, host, range, route};
+pub use placement::{
+    index, indexes, label, label_key, label_of, label_value, namespace, node_of_pool, prefix,
+    priority, selector,
+};
 pub use quorate_text::duration::parse as duration;
 pub use time::parse as time;
 
@@ -46,9 +49,21 @@ pub enum ParseError {
     /// The address is not the network's first.
     #[error("the address has host bits; write the network as {0}")]
     HostBits(IpNet),
-    /// Neither an address nor a network.
-    #[error("write an address or a network, such as 10.20.0.7 or 10.20.8.0/24")]
-    Exclusion,
+    /// Not the key of a label in Kubernetes.
+    #[error(
+        "Kubernetes allows no such key of a label: write letters, digits, '-', '_' and '.', as in rack or \
+         example.com/rack. In YAML, a space must follow the colon"
+    )]
+    LabelKey,
+    /// Not the value of a label in Kubernetes.
+    #[error(
+        "Kubernetes allows no such value of a label: write at most 63 letters, digits, '-', '_' and '.', and begin and \
+         end with a letter or digit. For any value or one of several, give the pool a node selector"
+    )]
+    LabelValue,
+    /// A list or a pattern in place of a node.
+    #[error("no node can have this name: write each node as an entry of its own, without patterns")]
+    NodeName,
     /// Not a destination, and perhaps a gateway.
     #[error("write a route as DESTINATION/LENGTH or DESTINATION/LENGTH,GATEWAY")]
     Route,

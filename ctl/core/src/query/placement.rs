@@ -1,5 +1,7 @@
 //! The labels and the subnets of nodes.
 
+use std::collections::BTreeMap;
+
 use ipnet::IpNet;
 use quorate_proto::v1;
 
@@ -7,25 +9,30 @@ use super::{pages, spaces, standing};
 use crate::error::{Error, PartError, Result};
 use crate::session::Session;
 
-/// The first cluster version with groups, limits and subnets.
-const VERSION: u32 = 3;
-
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "groups, limits and perNode need cluster version {VERSION}. Install release 0.3.0 or later on all replicas, then run \
+    "{settings} need cluster version {version}. Install release 0.{version}.0 or later on all replicas, then run \
      `quoratectl cluster upgrade`"
 )]
-struct TooOld;
+struct TooOld {
+    settings: &'static str,
+    version: u32,
+}
 
 impl PartError for TooOld {}
 
-/// Refuses pools with a group or limits unless the cluster knows of those. Replicas of earlier releases would store the
-/// pools without them, and give their addresses to every pod.
+/// Refuses pools with settings that the cluster does not know. Replicas of earlier releases would store the pools without
+/// them, and give their addresses to every pod.
 pub async fn check_version(session: &Session, pools: &[v1::PoolSpec]) -> Result<()> {
-    let is_placed =
-        |spec: &v1::PoolSpec| spec.placement.iter().any(|it| *it != v1::Placement::default());
-    if pools.iter().any(is_placed) && standing(session).await?.1 < VERSION {
-        return Err(TooOld.into());
+    let version = pools.iter().map(v1::PoolSpec::needed_version).max().unwrap_or(0);
+    let settings = match version {
+        // Each command that disables a pool checks its result.
+        ..=2 => return Ok(()),
+        3 => "groups, limits and perNode",
+        _ => "node selectors, priorities and moves",
+    };
+    if standing(session).await?.1 < version {
+        return Err(TooOld { settings, version }.into());
     }
     Ok(())
 }
@@ -106,4 +113,29 @@ pub fn group_of(pool: &v1::PoolStatus) -> &str {
 /// The group and the limits of a pool, if it has any.
 pub fn placement_of(pool: &v1::PoolStatus) -> Option<&v1::Placement> {
     pool.spec.as_ref()?.placement.as_ref()
+}
+
+/// The name of the pool whose old network this one has; empty if there is none.
+pub fn former_name(pool: &v1::PoolStatus) -> &str {
+    let selection = pool.spec.as_ref().and_then(|it| it.selection.as_ref());
+    selection.map_or("", |it| &it.former_name)
+}
+
+/// All that a pool asks of a node's labels.
+pub fn label_conditions(pool: &v1::PoolSpec) -> impl Iterator<Item = v1::LabelValues> {
+    let exact = pool.placement.iter().flat_map(|it| &it.node_labels).cloned();
+    let exact = exact.map(|v1::Label { key, value }| v1::LabelValues { key, values: vec![value] });
+    exact.chain(pool.selection.iter().flat_map(|it| &it.node_selector).cloned())
+}
+
+/// The groups that keep the order of release 0.3.0, each as `SPACE:GROUP` with one of its pools.
+pub fn groups_in_old_order(pools: &[v1::PoolStatus]) -> impl Iterator<Item = String> {
+    let old = pools.iter().filter(|pool| pool.keeps_old_order);
+    let by_group = BTreeMap::from_iter(old.filter_map(|pool| {
+        let spec = pool.spec.as_ref()?;
+        Some(((&spec.space, group_of(pool)), &spec.name))
+    }));
+    by_group
+        .into_iter()
+        .map(|((space, group), pool)| format!("{space}:{group}, with the pool {pool}"))
 }

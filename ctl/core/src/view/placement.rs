@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_proto::v1;
 use serde::Serialize;
 
+use super::findings::OUTDATED_MS;
 use super::parts::some;
 
 /// The keys of a pool that `quoratectl apply` reads. Empty ones are left out, so that release 0.2.0 can apply a file
@@ -19,10 +20,45 @@ pub struct Placement {
     nodes: Vec<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     node_labels: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node_selector: Option<Selector>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     namespaces: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    priority: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    former_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     per_node: Option<PerNode>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Selector {
+    match_expressions: Vec<Expression>,
+    /// As for `--node-selector`.
+    #[serde(skip)]
+    texts: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct Expression {
+    key: String,
+    operator: &'static str,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    values: Vec<String>,
+}
+
+impl From<Vec<v1::LabelValues>> for Selector {
+    fn from(conditions: Vec<v1::LabelValues>) -> Selector {
+        let texts = conditions.iter().map(ToString::to_string).collect();
+        let expression = |v1::LabelValues { key, values }| Expression {
+            key,
+            operator: if values.is_empty() { "Exists" } else { "In" },
+            values,
+        };
+        Selector { match_expressions: conditions.into_iter().map(expression).collect(), texts }
+    }
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -38,6 +74,8 @@ impl From<&v1::PoolSpec> for Placement {
     fn from(spec: &v1::PoolSpec) -> Placement {
         let v1::Placement { group, nodes, node_labels, namespaces, per_node } =
             spec.placement.clone().unwrap_or_default();
+        let v1::Selection { node_selector, priority, former_name } =
+            spec.selection.clone().unwrap_or_default();
         let indexes = |v1::IndexRange { first, last }| match first == last {
             true => first.to_string(),
             false => format!("{first}-{last}"),
@@ -46,7 +84,10 @@ impl From<&v1::PoolSpec> for Placement {
             group: some(group),
             nodes: nodes.iter().map(node_name).collect(),
             node_labels: labels(node_labels),
+            node_selector: (!node_selector.is_empty()).then(|| node_selector.into()),
             namespaces,
+            priority,
+            former_name: some(former_name),
             per_node: per_node.map(|it| PerNode {
                 prefix: it.prefix,
                 gateway_index: it.gateway_index,
@@ -59,13 +100,15 @@ impl From<&v1::PoolSpec> for Placement {
 
 impl Placement {
     /// Each setting for people, not escaped; empty if it is not set.
-    pub fn rows(&self) -> [(&'static str, String); 8] {
+    pub fn rows(&self) -> [(&'static str, String); 10] {
         let per_node =
             |text: fn(&PerNode) -> String| self.per_node.as_ref().map(text).unwrap_or_default();
         [
             ("Group", self.group.clone().unwrap_or_default()),
+            ("Priority", self.priority.map(|it| it.to_string()).unwrap_or_default()),
+            ("Old network of", self.former_name.clone().unwrap_or_default()),
             ("Only nodes", self.nodes.join(", ")),
-            ("Only nodes with", labels_text(&self.node_labels)),
+            ("Only nodes with", self.labels_text()),
             ("Only namespaces", self.namespaces.join(", ")),
             ("Subnet of each node", per_node(|it| format!("/{}", it.prefix))),
             (
@@ -77,6 +120,13 @@ impl Placement {
         ]
     }
 
+    /// All that it asks of a node's labels.
+    fn labels_text(&self) -> String {
+        let exact = some(labels_text(&self.node_labels));
+        let others = self.node_selector.iter().flat_map(|it| it.texts.clone());
+        Vec::from_iter(exact.into_iter().chain(others)).join(",")
+    }
+
     /// Its limits in a few words, not escaped; empty if it has none.
     pub fn limits(&self) -> String {
         let named = |noun: &str, names: &[String]| match names {
@@ -84,11 +134,8 @@ impl Placement {
             [one] => format!("{noun} {one}"),
             _ => format!("{noun}s {}", names.join(",")),
         };
-        let all = [
-            named("node", &self.nodes),
-            labels_text(&self.node_labels),
-            named("namespace", &self.namespaces),
-        ];
+        let all =
+            [named("node", &self.nodes), self.labels_text(), named("namespace", &self.namespaces)];
         all.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; ")
     }
 }
@@ -100,6 +147,21 @@ pub fn node_name(node: &v1::Node) -> String {
     } else {
         format!("{}/{}", node.cluster, node.name)
     }
+}
+
+/// The nodes that may be gone, as `CLUSTER/NODE`, each with the reason in a word or three.
+pub fn absences(agents: &[v1::AgentInfo]) -> BTreeMap<String, &'static str> {
+    let absence = |agent: &v1::AgentInfo| match agent.deleted.as_ref().map(v1::DeletedNode::reason)
+    {
+        _ if agent.unreported => Some("skipped"),
+        Some(v1::DeletionReason::Unspecified) => Some("deleted"),
+        Some(v1::DeletionReason::OutOfService) => Some("out of service"),
+        _ => (!agent.is_heard && agent.age_ms >= OUTDATED_MS).then_some("silent"),
+    };
+    agents
+        .iter()
+        .filter_map(|agent| Some((node_name(agent.node.as_ref()?), absence(agent)?)))
+        .collect()
 }
 
 /// Labels by their keys.

@@ -1,4 +1,4 @@
-//! Tells the leader which nodes Kubernetes no longer has, and retires them if that is switched on.
+//! Tells the leader which nodes Kubernetes no longer has, releases their empty subnets, and retires them if that is switched on.
 //!
 //! The leader decides when one is due (docs/develop/semantics.md#deleted-nodes). This task keeps no time.
 
@@ -87,7 +87,8 @@ async fn round(controller: &Controller, Memory { known, listed }: &mut Memory) -
     // First, so that the listing has every node that is new in Quorate.
     let mut infos = query::node_infos_of(session, &settings.cluster).await?;
     infos.retain(|info| !info.retired);
-    infos.sort_by_key(|info| info.attachments == 0);
+    // The list is cut, and nodes that hold nothing stay in it until they are retired.
+    infos.sort_by_key(|info| (info.attachments == 0, info.subnets == 0));
     // A watch is silent too if the API server hangs.
     let (api, one) = (kubernetes.cluster_api::<Node>(), ListParams::default().limit(1));
     kubernetes.request("list nodes".into(), api.list_metadata(&one)).await?;
@@ -126,15 +127,51 @@ async fn round(controller: &Controller, Memory { known, listed }: &mut Memory) -
     let rule = settings.retire_nodes.then_some(rule);
     let cluster = settings.cluster.clone();
     let status = Some(controller.health.status(settings.interval));
-    let request = v1::PublishDeletedNodesRequest { cluster, nodes: deleted, rule, status };
+    let subnets_after_ms = (!settings.keep_subnets).then_some(after_ms);
+    let request =
+        v1::PublishDeletedNodesRequest { cluster, nodes: deleted, rule, status, subnets_after_ms };
     let answer = session.client.publish_deleted_nodes(request, session.budget()).await;
-    let due = answer.map_err(Error::call("the deleted nodes were not published"))?.due;
-    let Some(due) = due.first() else { return Ok(()) };
+    let answer = answer.map_err(Error::call("the deleted nodes were not published"))?;
     // Whatever the mirror says, the API server has the last word.
-    let now = read(controller, &due.name).await?.map(|now| now.after(known.get(&due.name)));
-    let info = infos.iter().find(|info| name_of(info) == due.name);
-    if info.is_some_and(|info| judge(info, now.as_ref()).contains(due)) {
-        retire(controller, due, rule).await?;
+    for name in answer.with_empty_subnets.iter().take(MAX_READS) {
+        if read(controller, name).await?.is_none() {
+            release_subnets(controller, name, after_ms).await?;
+        }
+    }
+    let infos = BTreeMap::from_iter(infos.iter().map(|info| (name_of(info), info)));
+    let due = answer.due.iter().filter_map(|due| Some((due, *infos.get(due.name.as_str())?)));
+    let (empty, others): (Vec<_>, Vec<_>) =
+        due.partition(|(_, info)| info.attachments == 0 && !info.unreported);
+    // The leader would refuse a second node with addresses.
+    for (due, info) in others.into_iter().take(1).chain(empty).take(MAX_READS) {
+        let now = read(controller, &due.name).await?.map(|now| now.after(known.get(&due.name)));
+        if judge(info, now.as_ref()).contains(due) {
+            retire(controller, due, rule).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn release_subnets(controller: &Controller, name: &str, after_ms: u64) -> Result<()> {
+    let session = &controller.session;
+    let request = v1::ReleaseSubnetsRequest { node: Some(controller.node(name)), after_ms };
+    let released = match session.client.release_subnets(request, session.budget()).await {
+        Ok(answer) => answer.released,
+        // The node has called.
+        Err(error) if error.reason == Some(Reason::RevisionMismatch) => Vec::new(),
+        Err(error) => {
+            return Err(Error::call(format!("the subnets of node {name} were not released"))(
+                error,
+            ));
+        }
+    };
+    if !released.is_empty() {
+        tracing::info!(
+            node = name,
+            subnets = released.join(", "),
+            "released the empty subnets of a deleted Node"
+        );
+        controller.health.count("subnets_released");
     }
     Ok(())
 }

@@ -21,12 +21,13 @@ use quorate_text::words::escape;
 use tokio::net::TcpListener;
 
 /// The values of the label `change`.
-const CHANGES: [&str; 7] = [
+const CHANGES: [&str; 8] = [
     "applied",
     "deleted",
     "status_written",
     "labels_copied",
     "node_retired",
+    "subnets_released",
     "settings_kept",
     "healed",
 ];

@@ -82,13 +82,16 @@ pub struct ControllerArgs {
     /// Leave the labels of nodes as quoratectl node label has set them
     #[arg(long)]
     no_labels: bool,
+    /// Leave the empty subnets of deleted nodes with them
+    #[arg(long)]
+    keep_subnets: bool,
     /// Retire deleted nodes. Only for machines that are destroyed with their Node
     #[arg(long)]
     retire_nodes: bool,
-    /// How long a node must have been deleted and silent before it is retired
+    /// How long a node must have been deleted and silent before it loses its empty subnets, or is retired
     #[arg(long, default_value = "15m", value_parser = parse::duration, value_name = "DURATION")]
     retire_after: Duration,
-    /// Maximum number of nodes to retire in an hour
+    /// Maximum number of nodes with addresses to retire in an hour
     #[arg(long, default_value_t = 6, value_parser = value_parser!(u64).range(1..=3600), value_name = "COUNT")]
     retire_per_hour: u64,
     #[command(flatten)]
@@ -266,5 +269,5 @@ fn set_keys(place: &watch::Sender<Keys>, keys: &Keys) {
 
 /// The keys of the labels that a pool asks for.
 fn keys_of(pool: &v1::PoolSpec) -> impl Iterator<Item = String> {
-    pool.placement.iter().flat_map(|it| &it.node_labels).map(|label| label.key.clone())
+    query::placement::label_conditions(pool).map(|label| label.key)
 }

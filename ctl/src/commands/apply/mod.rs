@@ -13,7 +13,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
-use quorate_ctl_core::output;
+use quorate_ctl_core::output::{self, print_note};
 use quorate_ctl_core::query::placement::check_version;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
@@ -23,7 +23,8 @@ use quorate_proto::v1;
 
 use super::pool::holders::warn_about_outsiders;
 use super::pool::stored::PoolName;
-use super::pool::update::{note_if_widened, warn_about_routes};
+use super::pool::update::note_if_widened;
+use super::pool::warnings::warn_about;
 use super::reservation::create::warn_if_outside;
 use crate::verb::Verb;
 use diff::Diff;
@@ -77,7 +78,10 @@ impl Verb for Apply {
         let changes = answer.pools.clone();
         output::write(session.output, &Diff::new(answer, dry_run))?;
         warn_about_reservations(session, &request, &changes).await;
-        warn_about_routes(changes.iter().filter_map(|change| change.after.as_ref()));
+        warn_about(session, &Vec::from_iter(changes.iter().flat_map(|change| &change.after))).await;
+        if !dry_run {
+            note_moves(&request, &changes);
+        }
         for change in changes {
             let Some((before, after)) = change.before.zip(change.after) else { continue };
             note_if_widened(session, &before, &after).await;
@@ -87,6 +91,27 @@ impl Verb for Apply {
             }
         }
         Ok(())
+    }
+}
+
+/// Says how to finish each move that the file has begun.
+fn note_moves(file: &v1::ApplyPoolsRequest, changes: &[v1::PoolChange]) {
+    let moving = file.pools.iter().filter(|pool| !pool.moved_from.is_empty());
+    let moving = BTreeSet::from_iter(
+        moving.map(|pool| (or_default(&pool.space), &pool.name, &pool.moved_from)),
+    );
+    for (before, after) in changes.iter().filter_map(|it| it.before.as_ref().zip(it.after.as_ref()))
+    {
+        if before.cidr != after.cidr
+            && moving.contains(&(&before.space, &before.name, &before.cidr))
+        {
+            let pool = PoolName { space: after.space.clone(), name: after.name.clone() };
+            print_note(&format!(
+                "note: pool {pool} has moved. `quoratectl pool move {} --cidr {}` lists the pods to restart",
+                pool.arguments(),
+                after.cidr
+            ));
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use clap::Args;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
-use quorate_ctl_core::query::placement::{placement_of, subnets};
+use quorate_ctl_core::query::placement::{former_name, group_of, placement_of, subnets};
 use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_kube::connect;
 use quorate_ctl_kube::controller::{API_VERSION, Declarations, MAX_OBJECT_NAME};
@@ -51,6 +51,18 @@ impl Verb for Objects {
             let has_node = placement_of(subnet).is_some_and(|it| !it.nodes.is_empty());
             has_node && (self.subnets || !subnet.inline)
         }));
+        // An object would bring back the old network of a pool that has moved.
+        let moved =
+            pools.iter().filter(|it| !former_name(it).is_empty()).flat_map(|it| it.spec.clone());
+        let moved = BTreeSet::from_iter(moved.map(|it| (it.space, it.name)));
+        pools.retain(|pool| {
+            let is_moved = |it: &v1::PoolSpec| {
+                [it.name.as_str(), group_of(pool)]
+                    .iter()
+                    .any(|name| moved.contains(&(it.space.clone(), (*name).to_owned())))
+            };
+            !pool.spec.as_ref().is_some_and(is_moved)
+        });
         let mut reservations = query::reservations(session, &space, space.is_empty()).await?;
         if !space.is_empty() && pools.is_empty() && reservations.is_empty() {
             return Err(Error::NoSuchSpace(space));

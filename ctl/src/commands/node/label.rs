@@ -1,14 +1,15 @@
 //! `quoratectl node label`
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::limits::{nearest, texts_of};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{Cell, Column, List, Row, print_note};
 use quorate_ctl_core::parse::{self, ParseError};
 use quorate_ctl_core::query;
-use quorate_ctl_core::query::placement::placement_of;
+use quorate_ctl_core::query::placement::label_conditions;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::placement::{labels, labels_text, node_name};
 use quorate_ctl_kube::connect;
@@ -21,8 +22,8 @@ use crate::verb::{self, Verb};
 
 /// Set or list the labels by which pools are limited to some nodes
 ///
-/// Quorate does not read the labels of Kubernetes: give it those that your pools use. KEY=VALUE sets a label, and KEY-
-/// removes one. Without a change, the command lists labels.
+/// The controller copies the labels that your pools use from Kubernetes. Where it does not run, set them with this
+/// command: KEY=VALUE sets a label, and KEY- removes one. Without a change, the command lists labels.
 ///
 /// Until the labels of a node are set, its pods get no address from a pool or group that depends on labels. A change
 /// takes no address from a running pod. Retiring a node forgets its labels.
@@ -107,9 +108,36 @@ impl Verb for Label {
             return Ok(());
         }
         // The labels are set even so, since a node need not have called yet.
-        check_cluster(session, &request.node.unwrap_or_default().cluster).await;
+        let node = request.node.unwrap_or_default();
+        check_cluster(session, &node.cluster).await;
+        warn_if_mistyped(session, &node).await;
         warn_if_unused(session, &request.set).await;
         List::new(session.output).write_all(&Vec::from_iter(answer.labels.map(Labelled::from)))
+    }
+}
+
+/// Warns if the node has never called, but one with a similar name has and still lacks labels.
+async fn warn_if_mistyped(session: &Session, node: &v1::Node) {
+    if !query::agents(session, Some(node)).await.is_ok_and(|found| found.is_empty()) {
+        return;
+    }
+    let called = query::node_infos_of(session, &node.cluster).await.unwrap_or_default();
+    let called = Vec::from_iter(
+        called.into_iter().filter(|it| !it.retired).filter_map(|it| Some(it.node?.name)),
+    );
+    if nearest(&node.name, called.iter(), |_| false).is_none() {
+        return;
+    }
+    let cluster = v1::Node { name: String::new(), ..node.clone() };
+    let labelled = query::placement::labels(session, Some(&cluster)).await.unwrap_or_default();
+    let labelled = BTreeSet::from_iter(labelled.into_iter().filter_map(|it| Some(it.node?.name)));
+    if let Some((meant, true)) = nearest(&node.name, called.iter(), |name| labelled.contains(name))
+    {
+        print_note(&format!(
+            "warning: no node {} has called yet; the nearest is {}/{meant}",
+            node_name(node),
+            node.cluster
+        ));
     }
 }
 
@@ -117,17 +145,27 @@ impl Verb for Label {
 async fn warn_if_unused(session: &Session, set: &[v1::Label]) {
     // The labels are set, so the command succeeds without this.
     let pools = query::spaces::pools(session, "", session.budget()).await.unwrap_or_default();
-    let asked =
-        Vec::from_iter(pools.iter().filter_map(placement_of).flat_map(|it| &it.node_labels));
-    let text = |label: &v1::Label| escape(&format!("{}={}", label.key, label.value));
-    for label in set.iter().filter(|label| !asked.contains(label)) {
+    let asked = BTreeSet::from_iter(
+        pools
+            .iter()
+            .flat_map(|pool| &pool.spec)
+            .flat_map(label_conditions)
+            .flat_map(|it| texts_of(&it)),
+    );
+    for v1::Label { key, value } in set {
+        let text = format!("{key}={value}");
+        let same_key =
+            || asked.range(key.clone()..).next().filter(|it| it.starts_with(&format!("{key}=")));
+        let other = nearest(&text, asked.iter(), |_| false).map(|(it, _)| it).or_else(same_key);
         // Labels may be set before the first pool that asks for any.
-        let Some(other) = asked.iter().min_by_key(|other| other.key != label.key) else { return };
-        print_note(&format!(
-            "warning: no pool asks for {}; one asks for {}",
-            text(label),
-            text(other)
-        ));
+        if let Some(other) =
+            other.or(asked.first()).filter(|_| !asked.contains(&text) && !asked.contains(key))
+        {
+            print_note(&format!(
+                "warning: no pool asks for {text}; one asks for {}",
+                escape(other)
+            ));
+        }
     }
 }
 

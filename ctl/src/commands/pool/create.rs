@@ -11,7 +11,7 @@ use quorate_proto::v1;
 
 use super::fields::PoolFields;
 use super::stored::show;
-use super::update::warn_about_routes;
+use super::warnings::warn_about;
 use crate::verb::Verb;
 
 /// Create a pool
@@ -55,7 +55,7 @@ impl Verb for Create {
         let request = v1::CreatePoolRequest { spec: Some(spec) };
         let answer = session.client.create_pool(request, session.budget()).await;
         let pool = answer.map_err(Error::call(what))?.pool.ok_or(Error::Incomplete("pool"))?;
-        warn_about_routes(&pool.spec);
+        warn_about(session, &Vec::from_iter(&pool.spec)).await;
         show(session, "created", pool)
     }
 }

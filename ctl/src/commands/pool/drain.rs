@@ -6,8 +6,12 @@ use clap::Args;
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{List, print_note};
+use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::placement::node_name;
 use quorate_ctl_kube::connect;
+use quorate_proto::v1;
+use quorate_text::words::some_of;
 use tokio::time::{Instant, sleep};
 
 use super::holders::{Selection, holders};
@@ -22,7 +26,8 @@ const MAX_FAILURES: u32 = 5;
 /// Disable a pool, and list the pods to restart
 ///
 /// Add another pool to the configuration of the networks first. The command restarts no pod, and releases
-/// no address. It is safe to repeat; quoratectl pool enable undoes it.
+/// no address. It is safe to repeat; quoratectl pool enable undoes it. To give the pool another network
+/// instead, see quoratectl pool move.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl pool drain prod --wait")]
 pub(crate) struct Drain {
@@ -51,7 +56,10 @@ impl Verb for Drain {
             if !wait {
                 return Ok(());
             }
-            follow(session, pool, held).await?;
+            follow(session, pool, held, Selection::covered_by).await?;
+        }
+        if !is_surely_empty(session, format!("pool {pool}"), wait).await? {
+            return Ok(());
         }
         print_note(&format!(
             "Pool {pool} is drained. Remove it from the networks that name it, then run `quoratectl pool delete {}`.",
@@ -61,13 +69,43 @@ impl Verb for Drain {
     }
 }
 
-/// Shows the progress until the pool has no address in use.
-async fn follow(session: &Session, pool: &PoolName, at_first: usize) -> Result<()> {
+/// Whether a network without known pods has none. If that is not certain, a command that is to `wait` fails, and any other says why.
+pub(super) async fn is_surely_empty(session: &Session, what: String, wait: bool) -> Result<bool> {
+    let why = if query::standing(session).await?.0 {
+        "the cluster is recovering. The recovery must end first".to_owned()
+    } else {
+        let nodes = query::node_infos(session).await?;
+        let unreported =
+            nodes.iter().filter(|it| it.unreported && !it.retired).flat_map(|it| &it.node);
+        let names = Vec::from_iter(unreported.map(node_name));
+        if names.is_empty() {
+            return Ok(true);
+        }
+        format!(
+            "a recovery went on without {}. Each such node must report, or be retired",
+            some_of(&names)
+        )
+    };
+    let error = PoolError::MayBeInUse { what, why };
+    if wait {
+        return Err(error.into());
+    }
+    print_note(&format!("warning: {error}"));
+    Ok(false)
+}
+
+/// Shows the progress until none of the selected addresses of a disabled pool is in use.
+pub(super) async fn follow(
+    session: &Session,
+    pool: &PoolName,
+    at_first: usize,
+    select: fn(&v1::PoolSpec) -> Selection,
+) -> Result<()> {
     let (mut left, mut failures, mut pause) = (at_first, 0, PAUSE);
     while left > 0 {
         sleep(pause).await;
         let began = Instant::now();
-        match count(session, pool).await {
+        match count(session, pool, select).await {
             Ok(now) => {
                 if now != left {
                     print_note(&format!(
@@ -85,11 +123,15 @@ async fn follow(session: &Session, pool: &PoolName, at_first: usize) -> Result<(
     Ok(())
 }
 
-pub(super) async fn count(session: &Session, pool: &PoolName) -> Result<usize> {
+async fn count(
+    session: &Session,
+    pool: &PoolName,
+    select: fn(&v1::PoolSpec) -> Selection,
+) -> Result<usize> {
     let now = get(session, pool).await?;
     let spec = definition(&now)?;
     if !spec.disabled() {
         return Err(PoolError::Enabled(pool.to_string()).into());
     }
-    holders(session, pool, &Selection::covered_by(spec), |_page| Ok(())).await
+    holders(session, pool, &select(spec), |_page| Ok(())).await
 }

@@ -28,9 +28,9 @@ pub(crate) struct PoolFields {
     /// Last address that may be assigned
     #[arg(long, value_parser = parse::address, value_name = "ADDRESS")]
     last: Option<OrNone<IpAddr>>,
-    /// Address or network that is never assigned; repeat for more
-    #[arg(long, value_parser = parse::exclusion, value_name = "ADDRESS|CIDR")]
-    exclude: Vec<String>,
+    /// Address, network or range that is never assigned; repeat for more
+    #[arg(long, value_parser = parse::exclusion, value_name = "ADDRESS|CIDR|FIRST-LAST")]
+    exclude: Vec<parse::Exclusion>,
     /// Gateway of the pods, which no pod of the space gets as its address. For IPv6 it may be link-local, such as
     /// fe80::1
     #[arg(long, value_parser = parse::address, value_name = "ADDRESS")]
@@ -86,7 +86,9 @@ impl PoolFields {
         set_address(&mut spec.gateway, self.gateway);
         set(&mut spec.allocate_gateway, self.allocate_gateway);
         set(&mut spec.whole_prefix, self.whole_prefix);
-        set_list(&mut spec.exclude, self.exclude);
+        if !self.exclude.is_empty() {
+            spec.exclude = self.exclude.into_iter().flat_map(|given| given.0).collect();
+        }
         if !self.route.is_empty() {
             spec.routes = self.route.into_iter().filter_map(|given| given.0).map(route).collect();
         }

@@ -22,6 +22,8 @@ pub(super) enum Selection {
     /// Those that it has assigned, and all others except for `omitted`: after a recovery without a backup, the addresses
     /// of a pool's pods belong to a pool that is named after the network.
     Covered { omitted: AddressSet },
+    /// Those that it has assigned.
+    Given,
     /// Those that it has assigned and would no longer assign. The cluster selects them.
     Outside,
 }
@@ -87,6 +89,7 @@ pub(super) async fn holders(
         space: pool.space.clone(),
         pool: pool.name.clone(),
         outside: matches!(selection, Selection::Outside),
+        given: matches!(selection, Selection::Given),
         page_size: pages::PAGE_SIZE,
         ..Default::default()
     };

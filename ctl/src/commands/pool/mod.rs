@@ -9,6 +9,7 @@ mod fields;
 pub(crate) mod holders;
 mod list;
 mod map;
+mod r#move;
 mod placement;
 mod show;
 pub(crate) mod stored;
@@ -16,6 +17,7 @@ pub(crate) mod subnets;
 mod trend;
 pub(crate) mod update;
 pub(crate) mod view;
+pub(crate) mod warnings;
 
 use crate::verb::verbs;
 
@@ -32,6 +34,7 @@ verbs! {
         Disable(disable::Disable),
         Enable(enable::Enable),
         Drain(drain::Drain),
+        Move(r#move::Move),
         Delete(delete::Delete),
     }
 }

@@ -19,9 +19,15 @@ pub(crate) struct PlacementFields {
     /// Only for pods on nodes with all of these labels; see quoratectl node label
     #[arg(long, value_parser = |text: &str| or_none(text, parse::label), value_delimiter = ',', value_name = "KEY=VALUE,...")]
     node_labels: Vec<OrNone<v1::Label>>,
+    /// Only for pods on nodes whose labels exist or have one of several values, as in 'gpu,rack in (r12,r13)'
+    #[arg(long, value_parser = |text: &str| parse::selector(text).map(Selector), value_name = "SELECTOR")]
+    node_selector: Option<Selector>,
     /// Only for pods in these namespaces
     #[arg(long, value_parser = |text: &str| or_none(text, parse::namespace), value_delimiter = ',', value_name = "[CLUSTER/]NAMESPACE,...")]
     namespaces: Vec<OrNone<String>>,
+    /// The pools of a group with a higher priority are tried first [default: 0]
+    #[arg(long, value_parser = |text: &str| or_none(text, parse::priority), allow_negative_numbers = true, value_name = "NUMBER")]
+    priority: Option<OrNone<i32>>,
     /// Give each node a subnet with this prefix length
     #[arg(long, value_parser = |text: &str| or_none(text, parse::prefix), value_name = "LENGTH")]
     per_node: Option<OrNone<u32>>,
@@ -35,6 +41,9 @@ pub(crate) struct PlacementFields {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     assign_subnets: Option<bool>,
 }
+
+#[derive(Clone, Debug, PartialEq)]
+struct Selector(Vec<v1::LabelValues>);
 
 fn or_none<T>(
     text: &str,
@@ -54,6 +63,12 @@ impl PlacementFields {
     pub(crate) fn apply(self, spec: &mut v1::PoolSpec) -> Result<()> {
         if self == PlacementFields::default() {
             return Ok(());
+        }
+        if let Some(Selector(conditions)) = self.node_selector {
+            spec.selection.get_or_insert_default().node_selector = conditions;
+        }
+        if let Some(OrNone(priority)) = self.priority {
+            spec.selection.get_or_insert_default().priority = priority;
         }
         let placement = spec.placement.get_or_insert_default();
         if let Some(group) = self.group {

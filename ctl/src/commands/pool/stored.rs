@@ -43,8 +43,12 @@ pub(super) enum PoolError {
          space and settings, and name the new pool there. Pods keep their addresses, and none is assigned twice"
     )]
     NamedAfterNetwork { pool: String, cidr: IpNet },
-    #[error("pool {0} was enabled again before it was empty: `quoratectl audit` shows by whom")]
+    #[error(
+        "pool {0} was enabled again before it was empty, by an operator or by a restore: see `quoratectl audit`"
+    )]
     Enabled(String),
+    #[error("no known pod has an address of {what}, but {why}. Run this command again after that")]
+    MayBeInUse { what: String, why: String },
 }
 
 impl PartError for PoolError {}

@@ -8,8 +8,9 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{Cell, Column, List, Row};
 use quorate_ctl_core::parse;
 use quorate_ctl_core::query::placement::{self, group_of, placement_of};
-use quorate_ctl_core::query::spaces;
+use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_core::view::parts::some;
+use quorate_ctl_core::view::placement::absences;
 use quorate_ctl_kube::connect;
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
@@ -20,11 +21,12 @@ use crate::verb::Verb;
 /// List which node has which subnet
 ///
 /// These are the subnets of pools with --per-node, by pool and address. For a script that sets up switches, use -o json
-/// or -o csv. A subnet without a node has addresses in use that no node may assign again, and ends with the last one.
+/// or -o csv. A subnet without a node still has pods. It assigns no address, and is deleted when the last pod has gone.
+/// The column NODE IS appears if a node is deleted or silent.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl pool subnets rail0 -o csv")]
 pub(crate) struct Subnets {
-    /// Only the subnets of this pool
+    /// Only the subnets of this pool, or of the pools in this group
     name: Option<String>,
     /// Only those of this address space
     #[arg(long)]
@@ -46,28 +48,47 @@ impl Verb for Subnets {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let (space, group) = (self.space.unwrap_or_default(), self.name.unwrap_or_default());
-        let request = v1::ListPoolsRequest {
-            space: space.clone(),
-            group: group.clone(),
-            node: self.node,
-            ..Default::default()
-        };
-        let mut subnets =
-            Vec::from_iter(placement::subnets(session, request).await?.iter().map(Subnet::from));
+        let (space, name) = (self.space.unwrap_or_default(), self.name.unwrap_or_default());
         let pools = spaces::pools(session, &space, session.budget()).await?;
-        let parents =
-            pools.iter().filter(|pool| pool.subnets.is_some()).flat_map(|pool| &pool.spec);
+        let parents = pools.iter().filter(|pool| pool.subnets.is_some());
+        let is_meant = |pool: &&v1::PoolStatus| {
+            group_of(pool) == name || pool.spec.iter().any(|it| it.name == name)
+        };
+        let named = parents.clone().filter(is_meant).flat_map(|pool| &pool.spec);
+        let asked = match name.is_empty() {
+            true => vec![(space, String::new())],
+            false => named.map(|it| (it.space.clone(), it.name.clone())).collect(),
+        };
+        // A script must not take a mistyped name for a pool without subnets, and remove all routes.
+        if asked.is_empty() {
+            return Err(Error::from(NoParent(name)));
+        }
+        let mut subnets = Vec::new();
+        for (space, group) in asked {
+            let request = v1::ListPoolsRequest {
+                space,
+                group,
+                node: self.node.clone(),
+                ..Default::default()
+            };
+            subnets.extend(placement::subnets(session, request).await?.iter().map(Subnet::from));
+        }
+        let parents = parents.flat_map(|pool| &pool.spec);
         let parents: BTreeMap<_, _> =
             parents.map(|it| ((&it.space, &it.name), &it.gateway)).collect();
-        // A script must not take a mistyped name for a pool without subnets, and remove all routes.
-        if !group.is_empty() && !parents.keys().any(|(_, name)| **name == group) {
-            return Err(Error::from(NoParent(group)));
-        }
         // All subnets can have the link-local gateway of their parent.
         for subnet in subnets.iter_mut().filter(|subnet| subnet.gateway.is_none()) {
             let gateway = parents.get(&(&subnet.space, &subnet.pool));
             subnet.gateway = gateway.and_then(|gateway| some((*gateway).clone()));
+        }
+        // Only a leader knows, and a script for the switches must work without one.
+        if !subnets.is_empty() && !options.stale {
+            let absent = absences(&query::agents(session, None).await.unwrap_or_default());
+            for subnet in &mut subnets {
+                let node = subnet.cluster.as_ref().zip(subnet.node.as_ref());
+                subnet.node_is = node
+                    .and_then(|(cluster, name)| absent.get(&format!("{cluster}/{name}")).copied());
+            }
         }
         Subnet::fitted(List::new(session.output), &subnets).write_all(&subnets)
     }
@@ -87,6 +108,9 @@ pub(crate) struct Subnet {
     declared: bool,
     allocated: u64,
     capacity: u64,
+    /// Why its node may be gone: `deleted`, `out of service`, `silent` or `skipped`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node_is: Option<&'static str>,
 }
 
 impl From<&v1::PoolStatus> for Subnet {
@@ -104,6 +128,7 @@ impl From<&v1::PoolStatus> for Subnet {
             declared: !status.inline,
             allocated: status.allocated,
             capacity: status.capacity,
+            node_is: None,
         }
     }
 }
@@ -112,6 +137,7 @@ impl Subnet {
     /// Leaves the columns that say nothing out of a table.
     pub(crate) fn fitted(list: List<Subnet>, all: &[Subnet]) -> List<Subnet> {
         list.column_if("SPACE", all.iter().any(|subnet| subnet.space != DEFAULT_SPACE))
+            .column_if("NODE IS", all.iter().any(|subnet| subnet.node_is.is_some()))
     }
 }
 
@@ -138,6 +164,7 @@ impl Row for Subnet {
         }),
         Column::wide("ALLOCATED", |subnet| Cell::whole(subnet.allocated)),
         Column::wide("CAPACITY", |subnet| Cell::whole(subnet.capacity)),
+        Column::new("NODE IS", |subnet| Cell::whole(subnet.node_is.unwrap_or_default())),
     ];
 
     fn name(&self) -> String {

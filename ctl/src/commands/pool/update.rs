@@ -9,12 +9,12 @@ use quorate_ctl_core::parse;
 use quorate_ctl_core::query::placement::check_version;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
-use quorate_netconf::routes;
 use quorate_proto::v1;
 
 use super::fields::PoolFields;
 use super::holders::warn_about_outsiders;
 use super::stored::{PoolError, PoolName, definition, get, replace, show};
+use super::warnings::warn_about;
 use crate::verb::Verb;
 
 /// Change settings of a pool
@@ -63,7 +63,7 @@ impl Verb for Update {
         let has_outsiders = after.usage.as_ref().is_some_and(|usage| usage.outside > 0);
         show(session, "updated", after)?;
         note_if_widened(session, old, &spec).await;
-        warn_about_routes([&spec]);
+        warn_about(session, &[&spec]).await;
         if has_outsiders {
             warn_about_outsiders(session, &pool).await;
         }
@@ -73,8 +73,10 @@ impl Verb for Update {
 
 /// Says what a wider network does not change.
 pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: &v1::PoolSpec) {
+    let networks = old.cidr.parse::<IpNet>().ok().zip(new.cidr.parse::<IpNet>().ok());
+    let is_wider = networks.is_some_and(|(old, new)| old != new && new.contains(&old));
     // The pods of a parent have the prefix length of their subnets.
-    if old.cidr == new.cidr || new.placement.iter().any(|placement| placement.per_node.is_some()) {
+    if !is_wider || new.placement.iter().any(|placement| placement.per_node.is_some()) {
         return;
     }
     print_note(&format!(
@@ -114,19 +116,4 @@ async fn keeps_broadcast_back(session: &Session) -> bool {
     const SINCE_VERSION: u32 = 4;
     let status = session.client.get_status(v1::GetStatusRequest::default(), session.budget()).await;
     status.is_ok_and(|status| status.cluster_version >= SINCE_VERSION)
-}
-
-/// Warns of routes that would not reach a pod as they are written.
-pub(crate) fn warn_about_routes<'a>(pools: impl IntoIterator<Item = &'a v1::PoolSpec>) {
-    /// A file can have thousands of pools with the same routes.
-    const MAX_SHOWN: usize = 10;
-    let mut all = pools
-        .into_iter()
-        .flat_map(|pool| routes::warnings_of_pool(pool).into_iter().map(move |text| (pool, text)));
-    for (pool, text) in all.by_ref().take(MAX_SHOWN) {
-        print_note(&format!("warning: in pool {}, {text}", pool.name));
-    }
-    if let more @ 1.. = all.count() {
-        print_note(&format!("warning: {more} more about routes are not shown"));
-    }
 }

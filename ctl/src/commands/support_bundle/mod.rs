@@ -95,6 +95,7 @@ type Parts = Vec<(&'static str, Value)>;
 
 async fn collect(session: &Session, anonymized: bool) -> Parts {
     let mut survey = Survey::read(session).await;
+    survey.read_subnets(session).await;
     let session = &survey.session(session);
     let agents = survey.agents.as_deref();
     let mut parts = vec![

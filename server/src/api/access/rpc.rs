@@ -76,7 +76,8 @@ impl Rpc {
             | Rpc::LabelNode
             | Rpc::PublishDeletedNodes
             | Rpc::PublishNodeList
-            | Rpc::RetireDeletedNode => &[Admin, Controller],
+            | Rpc::RetireDeletedNode
+            | Rpc::ReleaseSubnets => &[Admin, Controller],
             // Only the controller that heals.
             Rpc::Inspect
             | Rpc::CloseRecovery

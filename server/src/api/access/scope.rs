@@ -56,7 +56,7 @@ scoped! { ListNodesRequest: |it| once(if it.cluster.is_empty() { Scope::Healing 
 scoped! { PublishNodeListRequest: |it| once(Scope::Cluster(it.list.as_ref().map_or("", |list| &list.cluster))) }
 scoped! { InspectRequest CloseRecoveryRequest SetDataAsideRequest UploadBackupRequest: |_| once(Scope::Healing) }
 scoped! { FormClusterRequest NextNodeListRequest SkipSilentNodeRequest FinishHealingRequest: |_| once(Scope::Healing) }
-scoped! { LabelNodeRequest ListLabelsRequest RetireDeletedNodeRequest: |it| once(cluster_of(&it.node)) }
+scoped! { LabelNodeRequest ListLabelsRequest RetireDeletedNodeRequest ReleaseSubnetsRequest: |it| once(cluster_of(&it.node)) }
 // Every controller must know which labels the pools use.
 scoped! { ListPoolsRequest: |_| empty() }
 scoped! { ApplyPoolsRequest: |it| once(if it.prune { Scope::Cluster("") } else { Scope::Pools }) }

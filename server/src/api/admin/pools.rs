@@ -17,7 +17,7 @@ use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
 use crate::codec::batch::THIRD;
 use crate::codec::describe::Description;
-use crate::codec::{command, declare, pages, parse, placement, view};
+use crate::codec::{command, declare, pages, parse, view};
 use crate::runtime::Runtime;
 
 /// Most ranges of a pool in a list, so that a page stays small.
@@ -132,8 +132,10 @@ impl Handler for v1::ApplyPoolsRequest {
             let declared = declare::declaration(&self)?;
             edge.linearize(call).await?;
             let version = edge.replica.machine.read(|state| state.cluster().version);
-            if version < THIRD && self.pools.iter().any(placement::is_set) {
-                return Err(status::version_too_low(THIRD, version));
+            let needed = self.pools.iter().map(v1::PoolSpec::needed_version).max().unwrap_or(0);
+            // A dry run may show what a cluster of the first version would do after its upgrade.
+            if needed >= THIRD && version < needed {
+                return Err(status::version_too_low(needed, version));
             }
             let (header, plan) = edge.read(|state| state.plan(&declared));
             (header, Arc::new(plan.map_err(|refusal| status::refusal(&refusal))?))

@@ -269,6 +269,7 @@ impl Bytes {
             ranges,
             upper_halves,
             stands_for,
+            keeps_old_order,
         } = pool;
         self.pool_spec(spec).revision(*created).revision(*updated).flag(*inline);
         // A pool of cluster version 1 has none of these, and keeps its bytes.
@@ -289,6 +290,9 @@ impl Bytes {
         }
         if let Some(name) = stands_for {
             self.tag(5).text(name);
+        }
+        if *keeps_old_order {
+            self.tag(6);
         }
         self
     }
@@ -325,7 +329,16 @@ impl Bytes {
     }
 
     fn placement(&mut self, placement: &Placement) -> &mut Bytes {
-        let Placement { group, nodes, node_labels, namespaces, per_node } = placement;
+        let Placement {
+            group,
+            nodes,
+            node_labels,
+            node_selector,
+            namespaces,
+            per_node,
+            priority,
+            former_name,
+        } = placement;
         self.text(group).list(nodes, |bytes, node| {
             bytes.node_key(node);
         });
@@ -337,7 +350,20 @@ impl Bytes {
                     bytes.number(u64::from(*first)).number(u64::from(*last));
                 },
             );
-        })
+        });
+        // A pool of cluster version 3 has none of these, and keeps its bytes.
+        for (key, values) in node_selector {
+            values
+                .iter()
+                .fold(self.tag(1).text(key).length(values.len()), |bytes, it| bytes.text(it));
+        }
+        if let Some(priority) = priority {
+            self.tag(2).number(priority.cast_unsigned().into());
+        }
+        if !former_name.is_empty() {
+            self.tag(3).text(former_name);
+        }
+        self
     }
 
     fn labels(&mut self, labels: &Labels) -> &mut Bytes {

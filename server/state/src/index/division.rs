@@ -78,9 +78,18 @@ impl<'a> Division<'a> {
 
     /// The indexes that each subnet hands out, in order.
     pub(crate) fn indexes(self) -> Vec<Span> {
+        self.indexes_beside(self.per_node.gateway_index.filter(|_| !self.needs_own_gateways()))
+    }
+
+    /// Whether a subnet has no address for pods unless it has another gateway than that at the index.
+    pub(crate) fn needs_own_gateways(self) -> bool {
+        self.indexes_beside(self.per_node.gateway_index).is_empty()
+    }
+
+    fn indexes_beside(self, gateway: Option<u32>) -> Vec<Span> {
         let margin = u128::from(!self.uses_whole_prefix());
         let all = Span { family: self.family(), first: margin, last: self.last_index() - margin };
-        let gateway = self.per_node.gateway_index.filter(|_| !self.spec.allocate_gateway);
+        let gateway = gateway.filter(|_| !self.spec.allocate_gateway);
         let mut holes = Intervals::default();
         for (first, last) in self.per_node.exclude.iter().copied().chain(gateway.zip(gateway)) {
             holes.insert(first.into(), last.max(first).into());

@@ -6,13 +6,17 @@ use crate::index::counts::{count_in, count_out};
 use crate::index::hashed::hash;
 use crate::model::command::PoolSpec;
 use crate::model::placement::{Asker, Labels, Placement};
+use crate::model::record::Pool;
 use crate::model::types::NodeKey;
+
+/// The key of a label, and its value. `None` stands for any value.
+type Label<'a> = (&'a str, Option<&'a str>);
 
 /// The requests under which a pool is found. An empty cluster or namespace stands for all.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Audience<'a> {
     Node { cluster: &'a str, name: &'a str },
-    Others { labels: Vec<(&'a str, &'a str)>, cluster: &'a str, namespace: &'a str },
+    Others { labels: Vec<Label<'a>>, cluster: &'a str, namespace: &'a str },
 }
 
 impl<'a> Audience<'a> {
@@ -25,11 +29,41 @@ impl<'a> Audience<'a> {
         if !limits.nodes.is_empty() {
             return limits.nodes.iter().map(Audience::node).collect();
         }
-        let labels = || limits.node_labels.iter().map(|(key, value)| (&**key, &**value)).collect();
-        let any = limits.namespaces.is_empty().then_some(("", ""));
-        let of = |(cluster, namespace)| Audience::Others { labels: labels(), cluster, namespace };
-        limits.namespaces().chain(any).map(of).collect()
+        let mut all = BTreeSet::new();
+        for labels in combinations(limits) {
+            let any = limits.namespaces.is_empty().then_some(("", ""));
+            let of = |(cluster, namespace)| Audience::Others {
+                labels: labels.clone(),
+                cluster,
+                namespace,
+            };
+            all.extend(limits.namespaces().chain(any).map(of));
+        }
+        all
     }
+}
+
+/// Each way in which the labels of a node can fit a pool. All have the same keys, in the same order.
+fn combinations(limits: &Placement) -> Vec<Vec<Label<'_>>> {
+    let exact = limits.node_labels.iter().map(|(key, value)| (key.as_str(), Some(value.as_str())));
+    let mut all = vec![Vec::from_iter(exact)];
+    for (key, values) in &limits.node_selector {
+        let any = values.is_empty().then_some(None);
+        let labels =
+            values.iter().map(|it| Some(it.as_str())).chain(any).map(|it| (key.as_str(), it));
+        all = labels
+            .flat_map(|label| all.iter().map(move |it| [&it[..], &[label]].concat()))
+            .collect();
+    }
+    all
+}
+
+/// The keys in the [`combinations`] of a pool, each with whether its value counts.
+fn label_keys(limits: &Placement) -> Vec<(String, bool)> {
+    let exact = limits.node_labels.keys().map(|key| (key.clone(), true));
+    exact
+        .chain(limits.node_selector.iter().map(|(key, values)| (key.clone(), !values.is_empty())))
+        .collect()
 }
 
 /// The pools with one `group`.
@@ -39,33 +73,52 @@ pub(crate) struct Group {
     pub(crate) members: BTreeSet<String>,
     /// The same, by the hash of each of their audiences.
     by_audience: BTreeSet<(u64, String)>,
-    /// The keys of the labels in those audiences, with the number of pools.
-    label_keys: BTreeMap<Vec<String>, u32>,
+    /// The [`label_keys`] of the pools that name no node, with the number of pools.
+    label_keys: BTreeMap<Vec<(String, bool)>, u32>,
+    /// The priorities of those of them that depend on labels, with the number of pools.
+    labelled_priorities: BTreeMap<i32, u32>,
     /// Number of pools that are limited to namespaces.
     pub(crate) with_namespaces: u32,
+    /// Number of pools that keep the old order.
+    in_old_order: u32,
 }
 
 impl Group {
-    pub(crate) fn add(&mut self, PoolSpec { key, placement, .. }: &PoolSpec) {
+    pub(crate) fn add(&mut self, pool: &Pool) {
+        let PoolSpec { key, placement, .. } = &pool.spec;
         self.members.insert(key.name.clone());
         for audience in Audience::all_of(placement) {
             self.by_audience.insert((hash(&audience), key.name.clone()));
         }
         if placement.nodes.is_empty() {
-            count_in(&mut self.label_keys, placement.node_labels.keys().cloned().collect());
+            count_in(&mut self.label_keys, label_keys(placement));
+            if placement.depends_on_labels() {
+                count_in(&mut self.labelled_priorities, placement.priority.unwrap_or(0));
+            }
         }
         self.with_namespaces += u32::from(!placement.namespaces.is_empty());
+        self.in_old_order += u32::from(pool.keeps_old_order);
     }
 
-    pub(crate) fn remove(&mut self, PoolSpec { key, placement, .. }: &PoolSpec) {
+    pub(crate) fn remove(&mut self, pool: &Pool) {
+        let PoolSpec { key, placement, .. } = &pool.spec;
         self.members.remove(&key.name);
         for audience in Audience::all_of(placement) {
             self.by_audience.remove(&(hash(&audience), key.name.clone()));
         }
         if placement.nodes.is_empty() {
-            count_out(&mut self.label_keys, placement.node_labels.keys().cloned().collect());
+            count_out(&mut self.label_keys, label_keys(placement));
+            if placement.depends_on_labels() {
+                count_out(&mut self.labelled_priorities, placement.priority.unwrap_or(0));
+            }
         }
         self.with_namespaces -= u32::from(!placement.namespaces.is_empty());
+        self.in_old_order -= u32::from(pool.keeps_old_order);
+    }
+
+    /// Whether its pools are tried in the order of cluster version 3.
+    pub(crate) fn keeps_old_order(&self) -> bool {
+        self.in_old_order > 0
     }
 
     /// The pools of an audience, and those of any other with the same hash.
@@ -75,9 +128,9 @@ impl Group {
         from.take_while(move |(other, _)| *other == hash).map(|(_, name)| name.as_str())
     }
 
-    /// Whether a pool that names no node is limited by labels.
-    pub(crate) fn depends_on_labels(&self) -> bool {
-        self.label_keys.keys().any(|keys| !keys.is_empty())
+    /// The highest priority of the pools that depend on labels and name no node; `None` if there is no such pool.
+    pub(crate) fn highest_priority_by_labels(&self) -> Option<i32> {
+        self.labelled_priorities.keys().next_back().copied()
     }
 
     /// The pools that may fit a request. The caller must check their limits.
@@ -86,7 +139,9 @@ impl Group {
         let by_node = [cluster, ""].map(|cluster| Audience::Node { cluster, name });
         let mut found: BTreeSet<_> = by_node.iter().flat_map(|one| self.of(one)).collect();
         for keys in self.label_keys.keys() {
-            let values = keys.iter().map(|key| Some((key.as_str(), labels?.get(key)?.as_str())));
+            let values = keys.iter().map(|(key, counts)| {
+                Some((key.as_str(), counts.then_some(labels?.get(key)?.as_str())))
+            });
             let Some(labels) = values.collect::<Option<Vec<_>>>() else { continue };
             for (cluster, namespace) in
                 [("", ""), ("", asker.namespace), (cluster, asker.namespace)]

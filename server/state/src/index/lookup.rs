@@ -89,6 +89,15 @@ impl State {
         self.spaces.get(&key.space)?.groups.get(&key.name)
     }
 
+    /// The pools with the networks that a pool had before it moved, by name.
+    pub(crate) fn moved_from<'a>(
+        &'a self,
+        key: &'a PoolKey,
+    ) -> impl Iterator<Item = &'a PoolEntry> {
+        let names = self.spaces.get(&key.space).and_then(|space| space.moved.get(&key.name));
+        names.into_iter().flatten().filter_map(|name| self.pools.get(&key.beside(name)))
+    }
+
     /// One pool.
     pub fn pool(&self, key: &PoolKey) -> Option<&Arc<Pool>> {
         self.pools.get(key).map(|entry| &entry.pool)

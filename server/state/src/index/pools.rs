@@ -49,6 +49,14 @@ impl PoolEntry {
         if self.span.size() == 0 { Vec::new() } else { without(self.span, self.exclude.iter()) }
     }
 
+    /// Number of subnets that a parent has room for, without those that it excludes.
+    pub(crate) fn subnet_capacity(&self) -> u128 {
+        let Some(parent) = Division::of(&self.pool.spec) else { return 0 };
+        let (bits, mut all) = (parent.last_index().count_ones(), Intervals::default());
+        self.parts().iter().for_each(|part| all.insert(part.first >> bits, part.last >> bits));
+        all.covered(0, u128::MAX)
+    }
+
     /// Whether it is in the index of closed addresses.
     pub(crate) fn closes(&self) -> bool {
         !self.is_subnet && self.pool.spec.placement.is_limited()

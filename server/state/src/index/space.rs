@@ -33,6 +33,8 @@ pub(crate) struct Space {
     pub(crate) groups: BTreeMap<String, Group>,
     /// Names of the parents.
     pub(crate) parents: BTreeSet<String>,
+    /// For each pool that has moved, the names of the pools with its old networks.
+    pub(crate) moved: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Default for Space {
@@ -43,6 +45,7 @@ impl Default for Space {
             identities: BTreeMap::new(),
             groups: BTreeMap::new(),
             parents: BTreeSet::new(),
+            moved: BTreeMap::new(),
         }
     }
 }
@@ -85,19 +88,26 @@ impl Space {
 
     /// Moves a pool between groups.
     pub(crate) fn regroup(&mut self, old: Option<&Pool>, new: Option<&Pool>) {
-        if let Some(Pool { spec, .. }) = old {
+        if let Some(old @ Pool { spec, .. }) = old {
+            remove_from(&mut self.moved, &spec.placement.former_name, &spec.key.name);
             self.parents.remove(&spec.key.name);
             if let Some(group) = self.groups.get_mut(&spec.placement.group) {
-                group.remove(spec);
+                group.remove(old);
                 if group.members.is_empty() {
                     self.groups.remove(&spec.placement.group);
                 }
             }
         }
-        if let Some(Pool { spec, .. }) = new {
+        if let Some(new @ Pool { spec, .. }) = new {
+            if !spec.placement.former_name.is_empty() {
+                self.moved
+                    .entry(spec.placement.former_name.clone())
+                    .or_default()
+                    .insert(spec.key.name.clone());
+            }
             self.parents.extend(spec.placement.per_node.as_ref().map(|_| spec.key.name.clone()));
             if !spec.placement.group.is_empty() {
-                self.groups.entry(spec.placement.group.clone()).or_default().add(spec);
+                self.groups.entry(spec.placement.group.clone()).or_default().add(new);
             }
         }
     }
@@ -225,6 +235,15 @@ impl FamilyIndex {
         }
         let inside = || self.reservations.range(first..=last).next().map(|(_, found)| found);
         self.reservation_over(first).or_else(inside)
+    }
+
+    /// The reservations that overlap a span, in order.
+    pub(crate) fn reservations_in(&self, span: Span) -> impl Iterator<Item = &Arc<Reservation>> {
+        let from = self.reservation_over(span.first).map_or(span.first, |it| number(it.spec.first));
+        self.reservations
+            .range(from..)
+            .take_while(move |(at, _)| **at <= span.last)
+            .map(|(_, it)| it)
     }
 
     /// Cooling addresses that this attachment or pod interface has released, in order.

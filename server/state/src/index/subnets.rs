@@ -1,6 +1,6 @@
 //! Finds the subnets of nodes, and their parents (docs/develop/semantics.md#subnets).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -81,6 +81,18 @@ impl State {
         let users =
             self.owners_in(space, net).filter(|owner| wanted(owner) && owner.own().any(is_inside));
         users.map(|owner| owner.attachment.node.clone()).collect()
+    }
+
+    /// The allocations with an address in a pool's network that this pool has assigned, by attachment.
+    pub(crate) fn given_by(&self, PoolSpec { key, cidr, .. }: &PoolSpec) -> Vec<Allocation> {
+        if self.allocations.given(key) == 0 {
+            return Vec::new();
+        }
+        let owners = self
+            .owners_in(&key.space, *cidr)
+            .filter(|it| it.addresses.iter().any(|held| held.pool == *key));
+        let by_attachment = BTreeMap::from_iter(owners.map(|it| (it.attachment.clone(), it)));
+        by_attachment.into_values().map(Arc::unwrap_or_clone).collect()
     }
 
     /// The owners of each address in a network.

@@ -90,6 +90,8 @@ pub enum Command {
         /// silent. The command is then refused in a recovery, and if it would end a newer allocation.
         silent_at: Option<Revision>,
     },
+    /// A controller says that Kubernetes no longer has a node, so that its empty subnets come back. Frees no address.
+    ReleaseSubnets(NodeKey),
     /// An operator confirms that this machine is now the node, and that the containers of its other
     /// machines no longer exist.
     AcceptNode {
@@ -446,7 +448,7 @@ pub struct Confirmation {
 pub struct PoolSpec {
     /// Space and name.
     pub key: PoolKey,
-    /// The network. It can only be widened.
+    /// The network. It can be widened, or [moved](DeclaredPool::moved_from).
     pub cidr: IpNet,
     /// First address, if not the first usable one.
     pub first: Option<IpAddr>,
@@ -542,12 +544,22 @@ pub struct DeclaredPool {
     /// Ignore `spec.placement`: the request did not set it, perhaps because its sender is too old to
     /// know it.
     pub keeps_placement: bool,
+    /// The same for the selector, the priority and the former name in `spec.placement`, which are newer than its other parts.
+    pub keeps_selection: bool,
+    /// If the stored pool has this network, it moves to that of `spec`.
+    pub moved_from: Option<IpNet>,
 }
 
 impl From<PoolSpec> for DeclaredPool {
     /// A definition that sets everything.
     fn from(spec: PoolSpec) -> DeclaredPool {
-        DeclaredPool { spec, keeps_disabled: false, keeps_placement: false }
+        DeclaredPool {
+            spec,
+            keeps_disabled: false,
+            keeps_placement: false,
+            keeps_selection: false,
+            moved_from: None,
+        }
     }
 }
 

@@ -45,6 +45,8 @@ pub enum Done {
     Pool(Arc<Pool>),
     /// The pool was deleted.
     PoolDeleted,
+    /// These subnets were deleted.
+    SubnetsReleased(Vec<PoolKey>),
     /// The labels of the node as they are now; `None` if they are unknown.
     Labelled(Option<Arc<Labels>>),
     /// The reservation as it is now.

@@ -1,12 +1,15 @@
 //! Which pods a pool is for (docs/develop/semantics.md#groups-and-limits).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::model::types::NodeKey;
 
 /// Labels of a node, by their keys.
 pub type Labels = BTreeMap<String, String>;
+
+/// Labels that a node must have, by their keys, each with the values that it may have. Without values, any will do.
+pub type Selector = BTreeMap<String, BTreeSet<String>>;
 
 /// The group of a pool, its limits, and its division into subnets. A request must be within all
 /// limits that are not empty.
@@ -19,10 +22,16 @@ pub struct Placement {
     pub nodes: Vec<NodeKey>,
     /// The node must have all of these.
     pub node_labels: Labels,
+    /// The node must have these labels too.
+    pub node_selector: Selector,
     /// The pod must be in one of these, each as `[CLUSTER/]NAMESPACE`.
     pub namespaces: Vec<String>,
     /// Set for a parent: a pool that gives each node a subnet, and no address itself.
     pub per_node: Option<PerNode>,
+    /// The pools of a group with a higher priority come first. `None` counts as 0.
+    pub priority: Option<i32>,
+    /// If it has the old network of a pool that has moved: the name of that pool, which also stands for this one. Otherwise empty.
+    pub former_name: String,
 }
 
 /// How a parent is divided. An index counts from the first address of a subnet.
@@ -47,9 +56,9 @@ pub enum Misfit {
     /// The pool names other namespaces.
     #[error("it is for other namespaces")]
     Namespace,
-    /// The node lacks this label.
-    #[error("it is for nodes with the label {0}={1}")]
-    Label(String, String),
+    /// The node lacks this label, which is written as in a selector of `kubectl`.
+    #[error("it is for nodes with the label {0}")]
+    Label(String),
     /// The labels of the node are not known.
     #[error("it depends on labels, and the node's labels are not set")]
     LabelsUnknown,
@@ -62,6 +71,9 @@ pub enum Misfit {
     /// The parent has no subnet that it could assign.
     #[error("it has no subnet left for the node")]
     NoSubnetLeft,
+    /// The parent has subnets without a node, but none of them has an address for the pod.
+    #[error("reservations, other pools or their pods keep back all its subnets that have no node")]
+    SubnetsKeptBack,
     /// An inline range has the network of a pool that it cannot use.
     #[error("its network is that of a subnet, or of a pool with limits")]
     Range,
@@ -81,7 +93,10 @@ impl Misfit {
                 "check the node's labels, or add a pool for such pods"
             }
             Misfit::NoSubnetDeclared => "declare a subnet for this node with `quoratectl apply`",
-            Misfit::NoSubnetLeft => "retire nodes that are gone, or widen the pool",
+            Misfit::NoSubnetLeft => "free or add subnets: see `quoratectl doctor`",
+            Misfit::SubnetsKeptBack => {
+                "see `quoratectl reservation list` and `quoratectl pool map`"
+            }
             Misfit::Range => "use another range, or change the limits of that pool",
             Misfit::Migration(_) => "migrate to a node of the same pool, or restart the VM",
         }
@@ -99,9 +114,14 @@ impl Placement {
     /// Whether only some requests get the pool's addresses. They are then closed to other pools.
     pub fn is_limited(&self) -> bool {
         !self.nodes.is_empty()
-            || !self.node_labels.is_empty()
+            || self.depends_on_labels()
             || !self.namespaces.is_empty()
             || self.per_node.is_some()
+    }
+
+    /// Whether a node needs labels to fit.
+    pub fn depends_on_labels(&self) -> bool {
+        !self.node_labels.is_empty() || !self.node_selector.is_empty()
     }
 
     /// Cluster and name of each namespace. An empty cluster stands for every cluster.
@@ -123,6 +143,7 @@ mod tests {
             Misfit::LabelsUnknown,
             Misfit::NoSubnetDeclared,
             Misfit::NoSubnetLeft,
+            Misfit::SubnetsKeptBack,
             Misfit::Range,
             Misfit::Migration([10, 0, 0, 1].into()),
         ] {

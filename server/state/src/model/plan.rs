@@ -15,6 +15,8 @@ const NAMED: usize = 10;
 pub struct Plan {
     /// Changes of pools.
     pub pools: Vec<Change<Pool, PoolSpec>>,
+    /// The pools among them that move, each with the pool that gets its old network.
+    pub moves: Vec<(PoolKey, PoolKey)>,
     /// Changes of reservations.
     pub reservations: Vec<Change<Reservation, ReservationSpec>>,
     /// Objects that are not pruned, each with the reason.

@@ -123,6 +123,8 @@ pub struct Pool {
     pub upper_halves: Vec<IpAddr>,
     /// Set if a report has created it in place of a pool that the cluster lacks: the name of that pool, or empty if it is unknown.
     pub stands_for: Option<String>,
+    /// Its group keeps the order of cluster version 3, because the upgrade would have changed that.
+    pub keeps_old_order: bool,
 }
 
 /// The addresses of a pool from which one network takes, by the bounds and exclusions in its
@@ -141,6 +143,7 @@ impl Pool {
         let (created, updated) = Default::default();
         Pool {
             stands_for: None,
+            keeps_old_order: false,
             spec,
             created,
             updated,

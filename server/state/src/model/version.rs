@@ -68,6 +68,15 @@ pub enum Rule {
     AvoidsUnreported,
     /// A recovery knows how old its data is, and can be closed in favour of newer data.
     KnowsBasis,
+    /// A reservation keeps back its own addresses only, and not a whole subnet. A new node gets an unused subnet first, and
+    /// a node uses the subnet that it has before it takes one of a parent alike.
+    FindsRoomForSubnets,
+    /// The more specific pool of a group comes first. Example: that for `shop` in the east, before that for all in the east.
+    PrefersSpecificPools,
+    /// A parent that assigns no subnets may leave no address beside its gateway, since each subnet can have another gateway.
+    AllowsOwnGateways,
+    /// A pool can move to another network. Its old one stays as a disabled pool.
+    MovesPools,
 }
 
 impl Rule {
@@ -94,7 +103,11 @@ impl Rule {
             | Rule::SkipsMissingPools
             | Rule::RecordsReports
             | Rule::AvoidsUnreported
-            | Rule::KnowsBasis => 4,
+            | Rule::KnowsBasis
+            | Rule::FindsRoomForSubnets
+            | Rule::PrefersSpecificPools
+            | Rule::AllowsOwnGateways
+            | Rule::MovesPools => 4,
         }
     }
 }

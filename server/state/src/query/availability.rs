@@ -98,9 +98,8 @@ impl State {
     fn resolve_slot(&self, request: &Allocate, slot: &Slot) -> Result<Vec<Choice>, Vec<PoolKey>> {
         let (space, mut offers) = (request.space_of(slot), Vec::new());
         let of = |choice| asked(space, choice);
-        let is_bad = |choice: &&PoolChoice| {
-            self.add_offers(&mut offers, space, choice, request.asker()).is_err()
-        };
+        let is_bad =
+            |choice: &&PoolChoice| self.add_offers(&mut offers, space, choice, request).is_err();
         let bad: Vec<_> = self.present_choices(request, slot).filter(is_bad).map(of).collect();
         match usable(offers) {
             _ if !bad.is_empty() => Err(bad),

@@ -102,8 +102,7 @@ impl State {
     pub fn trials(&self, request: &Allocate, now: ClusterTime) -> Vec<Trial> {
         let offers_of = |slot: &Slot, wanted: &PoolChoice| {
             let mut offers = Vec::new();
-            self.add_offers(&mut offers, request.space_of(slot), wanted, request.asker())
-                .map(|()| offers)
+            self.add_offers(&mut offers, request.space_of(slot), wanted, request).map(|()| offers)
         };
         let valid = |slot: &Slot| {
             usable(slot.choices.iter().flat_map(|it| offers_of(slot, it)).flatten().collect())

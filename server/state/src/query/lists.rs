@@ -39,6 +39,8 @@ pub struct NodeSummary {
     pub is_unreported: bool,
     /// See [`Node::had_addresses`].
     pub had_addresses: bool,
+    /// Number of its subnets that no operator has declared.
+    pub subnets: u64,
 }
 
 impl State {
@@ -198,6 +200,7 @@ impl State {
             epoch,
             dead_machines,
             had_addresses,
+            subnets: self.subnets_of(&key).map(|pool| u64::from(pool.inline)).sum(),
             is_active: self.is_active(&key),
             report_status: self.report_status(&key),
             is_unreported: self.is_unreported(&key),

@@ -28,6 +28,8 @@ pub enum Shortage {
     CoolingDown,
     /// The pool is disabled, and no other one can serve the request.
     Disabled(PoolKey),
+    /// The pod needs an address of the network that this pool had before it moved.
+    Moved(PoolKey),
     /// A handover keeps addresses for another plugin.
     Handover {
         /// Its network.
@@ -61,6 +63,15 @@ pub enum Shortage {
         /// What fills the pools if the node is alive.
         otherwise: Box<Shortage>,
     },
+    /// Another machine with the name of the pod's node has addresses, as after a reinstallation.
+    Machine {
+        /// The node.
+        node: NodeKey,
+        /// The id of that machine.
+        machine_id: String,
+        /// How many of the first thousand.
+        held: usize,
+    },
     /// The pool's network has free addresses outside the pool's bounds, or among its exclusions.
     Bounds(PoolKey),
     /// The whole network of a pool is in use.
@@ -75,12 +86,16 @@ impl Shortage {
         match self {
             Shortage::CoolingDown => "wait: released addresses become free within 5 s",
             Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
+            Shortage::Moved(_) => "the pool has moved: ask for an address of its new network",
             Shortage::Handover { .. } => "the range is in a handover: see `quoratectl doctor`",
             Shortage::Returned(_) => "the range went back to whereabouts: `quoratectl takeover`",
             Shortage::Closed(_) => "a pool with limits has the addresses: name it in \"pools\"",
             Shortage::Subnet(_) => "the subnet of this node is full: use another node",
             Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
             Shortage::Node { .. } => "a silent node has some of them: see `quoratectl node list`",
+            Shortage::Machine { .. } => {
+                "an old machine of this node has some: `quoratectl node show`"
+            }
             Shortage::Bounds(_) => "widen the pool with `quoratectl pool update`",
             Shortage::Network(..) => "release addresses, or add a second pool",
             Shortage::Range => "widen the range, or release addresses",
@@ -100,6 +115,10 @@ impl fmt::Display for Shortage {
                  enable {}{}`",
                 pool.name,
                 option_of_space(&pool.space)
+            ),
+            Shortage::Moved(pool) => write!(
+                f,
+                "pool {pool} has moved, and assigns no address of its old network: ask for one of the new network"
             ),
             Shortage::Handover { cidr, importing: true } => write!(
                 f,
@@ -127,14 +146,7 @@ impl fmt::Display for Shortage {
                  another pool to the network's configuration"
             ),
             Shortage::Reserved { space, first, last, note } => {
-                let range =
-                    if first == last { first.to_string() } else { format!("{first}-{last}") };
-                write!(f, "reservation {range} keeps free addresses for others")?;
-                if !note.is_empty() {
-                    write!(f, " ({note})")?;
-                }
-                let space = option_of_space(space);
-                write!(f, ": `quoratectl reservation delete {range}{space}` makes them available")
+                reserved(f, space, (*first, *last), note)
             }
             Shortage::Node { node, held, otherwise } => {
                 write!(
@@ -143,6 +155,11 @@ impl fmt::Display for Shortage {
                      releases them; if it is alive, {otherwise}"
                 )
             }
+            Shortage::Machine { node, machine_id, held } => write!(
+                f,
+                "another machine of node {node} has {held} of them: if that machine is gone with all its containers, \
+                 `quoratectl node retire {node} --machine-id {machine_id}` releases them"
+            ),
             Shortage::Bounds(pool) => write!(
                 f,
                 "pool {pool} uses only a part of its network: `quoratectl pool update {}{} --first '' --last '' \
@@ -156,6 +173,21 @@ impl fmt::Display for Shortage {
             }
         }
     }
+}
+
+fn reserved(
+    f: &mut fmt::Formatter<'_>,
+    space: &str,
+    (first, last): (IpAddr, IpAddr),
+    note: &str,
+) -> fmt::Result {
+    let range = if first == last { first.to_string() } else { format!("{first}-{last}") };
+    write!(f, "reservation {range} keeps free addresses for others")?;
+    if !note.is_empty() {
+        write!(f, " ({note})")?;
+    }
+    let space = option_of_space(space);
+    write!(f, ": `quoratectl reservation delete {range}{space}` makes them available")
 }
 
 fn full_network(f: &mut fmt::Formatter<'_>, pool: &PoolKey, cidr: IpNet) -> fmt::Result {
@@ -197,7 +229,14 @@ impl State {
         };
         if let Some(choice) = disabled.into_iter().find(is_needed) {
             let parent = self.parent_of_choice(&choice).filter(|parent| parent.spec.disabled);
-            return Some(Shortage::Disabled(parent.map_or(choice.pool, |it| it.spec.key.clone())));
+            let key = parent.map_or(choice.pool, |it| it.spec.key.clone());
+            let former_name = self.pool(&key).map(|it| &it.spec.placement.former_name);
+            return Some(
+                match former_name.filter(|name| !name.is_empty() && !enabled.is_empty()) {
+                    Some(name) => Shortage::Moved(key.beside(name)),
+                    None => Shortage::Disabled(key),
+                },
+            );
         }
         let choices = &enabled;
         let search = Search::new(self, request, &slots, self.clock());
@@ -229,16 +268,19 @@ impl State {
         });
         let parent = || Some(self.parent_of_choice(choices.last()?)?.spec.key.clone());
         let kept = closed.map(Shortage::Closed).or_else(|| self.reserved(&search, choices));
-        if let Some(kept) = kept.or_else(|| parent().map(Shortage::Subnet)) {
-            return Some(kept);
+        if kept.is_some() {
+            return kept;
         }
-        let full = choices.iter().find_map(|choice| self.outside_bounds(&search, choice));
+        let full = parent().map(Shortage::Subnet);
+        let full =
+            full.or_else(|| choices.iter().find_map(|choice| self.outside_bounds(&search, choice)));
         let full = full.unwrap_or_else(|| {
             let named = choices.iter().find(|choice| choice.inline.is_none());
             named.map_or(Shortage::Range, |named| Shortage::Network(named.pool.clone(), named.cidr))
         });
         Some(match self.holder(request, choices, is_silent) {
-            Some((node, held)) => Shortage::Node { node, held, otherwise: Box::new(full) },
+            Some((node, Some(machine_id), held)) => Shortage::Machine { node, machine_id, held },
+            Some((node, None, held)) => Shortage::Node { node, held, otherwise: Box::new(full) },
             None => full,
         })
     }
@@ -277,14 +319,14 @@ impl State {
         Some(Shortage::Reserved { space, first, last, note })
     }
 
-    /// The silent node that has most of the addresses, with their number.
+    /// The silent node, or the other machine of the request's node, that has most of the addresses, with their number.
     fn holder(
         &self,
         request: &Allocate,
         choices: &[Choice],
         is_silent: impl Fn(&NodeKey) -> bool,
-    ) -> Option<(NodeKey, usize)> {
-        let mut held: BTreeMap<NodeKey, usize> = BTreeMap::new();
+    ) -> Option<(NodeKey, Option<String>, usize)> {
+        let mut held = BTreeMap::<_, usize>::new();
         let mut left = LOOKED_AT;
         for choice in choices {
             let Some(index) = self.family_index(&choice.pool.space, choice.span.family) else {
@@ -292,12 +334,22 @@ impl State {
             };
             let owners = index.owners.range(choice.span.first..=choice.span.last).take(left);
             for (_, owner) in owners {
-                *held.entry(owner.attachment().node).or_default() += 1;
+                let node = owner.attachment().node;
+                let machine =
+                    (node == request.attachment.node).then(|| owner.unpack().machine_id.clone());
+                *held.entry((node, machine)).or_default() += 1;
                 left -= 1;
             }
         }
-        held.remove(&request.attachment.node);
-        held.into_iter().filter(|(node, _)| is_silent(node)).max_by_key(|(_, held)| *held)
+        let is_other = |id: &String| {
+            !id.is_empty() && !request.machine_id.is_empty() && *id != request.machine_id
+        };
+        held.retain(|(node, machine), _| {
+            machine.as_ref().map_or_else(|| is_silent(node), is_other)
+        });
+        held.into_iter()
+            .max_by_key(|(_, held)| *held)
+            .map(|((node, machine), held)| (node, machine, held))
     }
 
     /// Whether a named pool would have a free address if it used all of its network.
@@ -333,9 +385,11 @@ mod tests {
             Shortage::CoolingDown,
             reserved,
             node,
+            Shortage::Machine { node: NodeKey::default(), machine_id: String::new(), held: 1 },
             Shortage::Handover { cidr: IpNet::default(), importing: false },
             Shortage::Returned(IpNet::default()),
             Shortage::Disabled(pool.clone()),
+            Shortage::Moved(pool.clone()),
             Shortage::Closed(pool.clone()),
             Shortage::Subnet(pool.clone()),
             Shortage::Bounds(pool),

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use crate::index::division::Division;
-use crate::index::intervals::Intervals;
 use crate::index::state::State;
 use crate::model::number::{Family, Span, number};
 use crate::model::types::PoolKey;
@@ -31,9 +30,6 @@ impl State {
         let entry = self.pools.get(key)?;
         let (parent, index) =
             (Division::of(&entry.pool.spec)?, self.family_index(&key.space, entry.span.family)?);
-        let bits = parent.last_index().count_ones();
-        let mut all = Intervals::default();
-        entry.parts().iter().for_each(|part| all.insert(part.first >> bits, part.last >> bits));
         let members = self.group(key).map(|group| &group.members);
         let is_own = |one: &&PoolKey| {
             one.space == key.space && members.is_some_and(|it| it.contains(&one.name))
@@ -44,7 +40,7 @@ impl State {
             .flat_map(|part| index.cidrs.within(parent.per_node.prefix, part));
         let saturated = |count: u128| count.try_into().unwrap_or(u64::MAX);
         Some(SubnetCounts {
-            capacity: saturated(all.covered(0, u128::MAX)),
+            capacity: saturated(entry.subnet_capacity()),
             assigned: members.map_or(0, |members| members.len() as u64),
             unassigned: self.unassigned.iter().filter(is_own).count() as u64,
             addresses: saturated(parent.indexes().iter().map(Span::size).sum()),

@@ -47,6 +47,7 @@ impl Apply<'_> {
             Command::RetireNode { node, machine_id, silent_at } => {
                 self.retire_node(node, machine_id.as_deref(), *silent_at)
             }
+            Command::ReleaseSubnets(node) => self.release_subnets(node),
             Command::AcceptNode { node, machine_id } => self.accept_node(node, machine_id),
             Command::CreatePool(spec) => self.create_pool(spec),
             Command::UpdatePool { pool, if_revision } => self.update_pool(pool, *if_revision),
@@ -107,6 +108,9 @@ impl Apply<'_> {
         if begins(Rule::RecordsReports) {
             self.clear_old_skips();
             self.outdate_reports_in_flight();
+        }
+        if begins(Rule::PrefersSpecificPools) {
+            self.keep_old_orders();
         }
         Done::Version(self.state.cluster.version)
     }

@@ -1,5 +1,5 @@
 //! Subnets that the cluster takes from a node, or gives back to it
-//! (docs/develop/semantics.md#subnets). An ADD creates one like the pool of an inline range.
+//! (docs/develop/semantics.md#subnets). `allocate::subnet` finds the one that an ADD creates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -9,18 +9,16 @@ use ipnet::IpNet;
 use quorate_bugs::planted;
 
 use crate::index::division::Division;
-use crate::index::intervals::Intervals;
 use crate::index::pools::PoolEntry;
-use crate::index::space::{FamilyIndex, kept_out};
+use crate::index::space::kept_out;
 use crate::index::state::State;
 use crate::model::command::PoolSpec;
-use crate::model::number::{Span, number};
-use crate::model::outcome::EventKind;
+use crate::model::number::Span;
+use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::model::placement::Placement;
 use crate::model::record::{Allocation, Pool};
 use crate::model::types::{NodeKey, PoolKey};
 use crate::rules::apply::Apply;
-use crate::rules::recovery::adds as recovery;
 
 impl Apply<'_> {
     /// Takes the subnets that were not declared from a retired node.
@@ -28,6 +26,17 @@ impl Apply<'_> {
         let made: Vec<_> =
             self.state.subnets_of(node).filter(|pool| pool.inline).cloned().collect();
         made.iter().for_each(|pool| self.give_up(pool.spec.clone()));
+    }
+
+    /// Deletes the idle subnets of a node that Kubernetes no longer has. If the node returns, it gets others.
+    pub(crate) fn release_subnets(&mut self, node: &NodeKey) -> Outcome {
+        if self.state.cluster.recovering.is_some() {
+            return Err(Refusal::Recovering);
+        }
+        let idle = Vec::from_iter(self.state.idle_subnets_of(node).map(|pool| pool.spec.clone()));
+        let keys = idle.iter().map(|spec| spec.key.clone()).collect();
+        idle.into_iter().for_each(|spec| self.give_up(spec));
+        Ok(Done::SubnetsReleased(keys))
     }
 
     /// Deletes a subnet. While addresses in it have owners, it stays without a node, so that no other
@@ -108,6 +117,22 @@ fn as_subnet(parent: Division<'_>, pool: &Pool, node: Option<&NodeKey>) -> PoolS
 }
 
 impl State {
+    /// The subnets of a node that no operator has declared, and that are known to be empty.
+    pub fn idle_subnets_of(&self, node: &NodeKey) -> impl Iterator<Item = &Arc<Pool>> {
+        self.subnets_of(node).filter(|pool| {
+            let is_empty =
+                !self.has_owners(&pool.spec.key) && !self.may_have_lost_pods_in(pool, node);
+            planted!(ReleasesUsedSubnet => let is_empty = true);
+            pool.inline && is_empty
+        })
+    }
+
+    /// Whether a node may have pods in its subnet that the cluster has lost, because no recovery has heard it since.
+    fn may_have_lost_pods_in(&self, subnet: &Pool, node: &NodeKey) -> bool {
+        let reported = self.node(node).map(|it| it.reported).unwrap_or_default();
+        self.is_unreported(node) || self.cluster.last_loss >= Some(subnet.created.max(reported))
+    }
+
     /// Whether an address in the network of a pool has an owner.
     pub(crate) fn has_owners(&self, key: &PoolKey) -> bool {
         let Some(pool) = self.pool(key) else { return false };
@@ -208,55 +233,4 @@ impl State {
             wanted.map(|entry| (entry.pool.spec.cidr, entry)).collect();
         by_address.into_values()
     }
-
-    /// The subnet that a node would get.
-    pub(crate) fn next_subnet(&self, parent: &PoolEntry, node: &NodeKey) -> Option<PoolEntry> {
-        let mut parts = recovery::parts_for_subnets(self, parent).chain([parent.span]);
-        parts.find_map(|part| self.lowest_subnet(parent, part, node))
-    }
-
-    /// The lowest subnet in a part of a parent that nothing else has a part of, and that has an address to hand out.
-    fn lowest_subnet(&self, parent: &PoolEntry, part: Span, node: &NodeKey) -> Option<PoolEntry> {
-        let division = Division::of(&parent.pool.spec)?;
-        let Span { family, mut first, last } = part;
-        let index = self.family_index(&division.spec.key.space, family)?;
-        let (prefix, mask) = (division.per_node.prefix, division.last_index());
-        while first <= last {
-            let net = Span { family, first, last: first | mask };
-            let excluded = parent.exclude.last_of(first).filter(|end| *end >= net.last);
-            // An exclusion may end inside a later subnet, whose other addresses can be used.
-            let excluded =
-                excluded.map(|end| if end & mask == mask { end } else { (end & !mask) - 1 });
-            let used = excluded.or_else(|| used_up_to(index, division, net));
-            planted!(AssignsIdleSubnet => let used = index.owners.range(first..=net.last).next().map(|_| first));
-            if used.is_none() {
-                let cidr = IpNet::new(family.address(first), prefix).ok()?;
-                let entry = PoolEntry::of(division.subnet(cidr, Some(node)), Some(division));
-                let mut exclude = Intervals::clone(&entry.exclude);
-                kept_out(&entry.pool)
-                    .into_iter()
-                    .for_each(|it| exclude.insert(number(it), number(it)));
-                if self.capacity(entry.span, &exclude, Some(index)) > 0 {
-                    return Some(entry);
-                }
-            }
-            first = (used.unwrap_or(first) | mask).checked_add(1)?;
-        }
-        None
-    }
-}
-
-/// If a pool, an owner, a reservation or a handover has a part of a subnet: a number up to which all
-/// subnets are in use. Pools that contain the whole parent do not count.
-fn used_up_to(index: &FamilyIndex, parent: Division<'_>, net: Span) -> Option<u128> {
-    let Span { first, last, .. } = net;
-    (index.cidrs.taken_up_to(net, parent.spec.cidr.prefix_len()))
-        .or_else(|| index.owners.range(first..=last).next().map(|_| last))
-        .or_else(|| index.reservation_in(first, last).map(|kept| number(kept.spec.last)))
-        .or_else(|| {
-            index
-                .handovers
-                .closing(first, last)
-                .map(|_| index.handovers.closed_up_to(first).unwrap_or(last))
-        })
 }

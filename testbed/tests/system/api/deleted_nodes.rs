@@ -31,8 +31,12 @@ async fn due(cluster: &Cluster, nodes: &[&str]) -> Result<Vec<String>> {
         v1::DeletedNode { name: name.into(), machine_id: machine.into(), ..Default::default() }
     };
     let nodes = nodes.iter().map(node).collect();
-    let request =
-        v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), nodes, rule: RULE, status: None };
+    let request = v1::PublishDeletedNodesRequest {
+        cluster: CLUSTER.into(),
+        nodes,
+        rule: RULE,
+        ..Default::default()
+    };
     let answer = cluster.client().publish_deleted_nodes(request, PATIENCE).await?;
     Ok(answer.due.into_iter().map(|node| node.name).collect())
 }

@@ -2,8 +2,8 @@
 //!
 //! Each test checks many things, since an API server takes seconds to start. `testbed/e2e/kubernetes/` has real nodes.
 
-mod api_server;
 mod healing;
 mod nodes;
 mod objects;
 mod site;
+mod subnets;

@@ -328,7 +328,8 @@ async fn adopted_objects_change_nothing_and_bring_the_pools_back() -> Result<()>
     site.start_controller("--interval=500ms")?;
     site.api.kubectl("wait --for condition=Ready --timeout=60s pools,reservations --all")?;
     assert_eq!(lists(&site), before);
-    assert_eq!(site.events().await?, "");
+    let events = site.events().await?;
+    ensure!(events.lines().all(|event| event.contains("Warning CheckSettings")), "{events}");
 
     site.create("pools/moved", json!({"cidr": "10.31.0.0/24"})).await?;
     site.until_ready(&["pools/moved"]).await?;

@@ -5,13 +5,12 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::kubernetes::api::{items, text};
+use quorate_testbed::kubernetes::real::ApiServer;
 use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::process::Process;
 use quorate_testbed::wait::{until, until_contains, until_true};
 use quorate_testbed::{http, ports};
 use serde_json::{Value, json};
-
-use super::api_server::ApiServer;
 
 pub(super) struct Site {
     /// Each with the address of its HTTP server.

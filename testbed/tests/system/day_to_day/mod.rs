@@ -5,6 +5,8 @@ mod changes;
 mod claims;
 mod diagnose;
 mod find;
+mod limits;
+mod moves;
 mod pools;
 mod site;
 mod takeover;

@@ -28,19 +28,19 @@ async fn with_pools() -> Result<Cluster> {
     Ok(cluster)
 }
 
-fn plugin(node: &Node, build: &Binaries, pools: &[&str]) -> Result<Plugin> {
+pub(super) fn plugin(node: &Node, build: &Binaries, pools: &[&str]) -> Result<Plugin> {
     node.plugin_with(build.plugin(), &pools.concat(), json!({"pools": [pools]}))
 }
 
 /// The ADD of a pod, which is given as `NAMESPACE/NAME`.
-fn add(plugin: &Plugin, pod: &str) -> Result<Outcome> {
+pub(super) fn add(plugin: &Plugin, pod: &str) -> Result<Outcome> {
     let (namespace, name) = pod.split_once('/').context("no namespace")?;
     let args = &format!("K8S_POD_NAMESPACE={namespace};K8S_POD_NAME={name};K8S_POD_UID={name}");
     plugin.run(Call { args, ..Call::new("ADD", name) })
 }
 
 /// The address with its gateway.
-fn got(outcome: &Outcome) -> Result<String> {
+pub(super) fn got(outcome: &Outcome) -> Result<String> {
     outcome.succeeded()?;
     let ip = serde_json::from_str::<Value>(&outcome.stdout)?["ips"][0].take();
     let text = |key: &str| ip[key].as_str().unwrap_or("none").to_owned();
@@ -75,7 +75,7 @@ async fn a_node_gets_addresses_of_its_rack_once_it_has_labels() -> Result<()> {
 
     has(
         &run(&cluster, "node label local/n rack=R2")?.1,
-        &["no pool asks for rack=R2; one asks for rack=r1"],
+        &["no pool asks for rack=R2; one asks for rack=r2"],
     )?;
     has(&run(&cluster, "node label locl/n rack=r2")?.1, &["no node of Kubernetes cluster locl"])?;
     assert_eq!(run(&cluster, "node label local/n rack=r2")?.1, "");
@@ -261,6 +261,14 @@ async fn released_programs_use_groups_and_subnets_and_remove_no_limit() -> Resul
             values(&cluster, "pool show r1", "group nodeLabels/rack")?,
             json!(["racks", "r1"])
         );
+        run(&cluster, "pool update r1 --node-selector gpu --priority 5")?;
+        ensure!(command(&cluster, old, "pool update r1 --cool-down 2m").output()?.status.success());
+        let kept =
+            values(&cluster, "pool show r1", "priority nodeSelector/matchExpressions/0/key")?;
+        assert_eq!(kept, json!([5, "gpu"]));
+
+        run(&cluster, "pool move r2 --cidr 10.5.0.0/24 --gateway 10.5.0.1")?;
+        assert_eq!(got(&add(&racks, "shop/c")?)?, "10.5.0.2/24 via 10.5.0.1");
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Makes Quorate match one object.
 
+use ipnet::IpNet;
 use kube::runtime::events::EventType;
 use quorate_client::{CallError, Effect, Reason};
 use quorate_ctl_core::error::{Error, Result};
@@ -14,16 +15,18 @@ use crate::controller::keys_of;
 
 /// Sends the object alone, so that its mistakes block no other.
 pub(super) async fn apply(round: &Round<'_>, object: &mut Object) -> Result<Verdict> {
-    let (controller, kubernetes) = (round.controller, &round.controller.kubernetes);
+    let kubernetes = &round.controller.kubernetes;
     let declared = match object.declared.clone() {
         Ok(declared) => declared,
         Err(mistake) => return Ok(Verdict::Condition(Why::Invalid, mistake)),
     };
-    let mut request = v1::ApplyPoolsRequest { dry_run: true, ..declared.request() };
-    // A pool that was drained must not come back to assign addresses.
-    if object.status.disabled == Some(true) && !round.stored.pools.contains_key(&declared.key()) {
-        request.pools.iter_mut().for_each(|pool| pool.disabled = pool.disabled.or(Some(true)));
+    if has_left_its_subnet(round, object) {
+        let status = Status { declares: None, ..object.status.clone() };
+        object.set_status(kubernetes, &status).await?;
+        round.controller.health.count("status_written");
+        return Ok(Verdict::Outdated);
     }
+    let mut request = dry_run(round, object, &declared);
     let mut diff = send(round, request.clone()).await;
     let subnets = if diff.is_err() { waiting_subnets(round, object) } else { Vec::new() };
     if !subnets.is_empty() {
@@ -38,17 +41,10 @@ pub(super) async fn apply(round: &Round<'_>, object: &mut Object) -> Result<Verd
         return Ok(Verdict::Condition(Why::Refused, message));
     }
     let is_equal = diff.created + diff.changed == 0;
-    let wait = wait_for_labels(round, object).or_else(|| wait_for_parent(round, object));
-    if let Some(message) = wait.filter(|_| !is_equal) {
+    if let Some(message) = waits_for(round, object).filter(|_| !is_equal) {
         return Ok(Verdict::Condition(Why::Waiting, message));
     }
-    // Before the change, so that the object cannot be deleted without it.
-    object.set_finalizer(kubernetes, true).await?;
-    if object.status.declares.is_none() {
-        let status = Status { declares: Some(declared.key()), ..object.status.clone() };
-        object.set_status(kubernetes, &status).await?;
-        controller.health.count("status_written");
-    }
+    bind(round, object, &declared).await?;
     if is_equal {
         return Ok(Verdict::Equal);
     }
@@ -62,13 +58,73 @@ pub(super) async fn apply(round: &Round<'_>, object: &mut Object) -> Result<Verd
         Ok(done) => done,
         Err(error) => return refused(object, error),
     };
-    controller.health.count("applied");
-    let (type_, reason, note) = event(round, object, &declared, &done);
-    controller.announce(&object.reference(), type_, reason, &note).await;
+    announce(round, object, &declared, &done).await;
     Ok(Verdict::Changed)
 }
 
-async fn send(
+/// Whether the object of a subnet has followed its parent to another network. The subnet that it has declared so far belongs
+/// to the parent's remainder, and ends with that.
+fn has_left_its_subnet(round: &Round<'_>, object: &Object) -> bool {
+    let networks = || {
+        let parent = round.stored.pools.get(&object.group()?).filter(|it| it.subnets.is_some())?;
+        let texts = [
+            &parent.spec.as_ref()?.cidr,
+            &object.status.declares.as_ref()?.name,
+            &object.pool()?.cidr,
+        ];
+        Some(texts.map(|text| text.parse::<IpNet>().ok()))
+    };
+    matches!(networks(), Some([Some(parent), Some(old), Some(new)]) if !parent.contains(&old) && parent.contains(&new))
+}
+
+/// The dry run for one object.
+pub(super) fn dry_run(
+    round: &Round<'_>,
+    object: &Object,
+    declared: &Declared,
+) -> v1::ApplyPoolsRequest {
+    let mut request = v1::ApplyPoolsRequest { dry_run: true, ..declared.request() };
+    // A pool that was drained must not come back to assign addresses.
+    if object.status.disabled == Some(true) && !round.stored.pools.contains_key(&declared.key()) {
+        request.pools.iter_mut().for_each(|pool| pool.disabled = pool.disabled.or(Some(true)));
+    }
+    request
+}
+
+/// Ties an object to what it declares. Call it before the change, so that the object cannot be deleted without that.
+pub(super) async fn bind(
+    round: &Round<'_>,
+    object: &mut Object,
+    declared: &Declared,
+) -> Result<()> {
+    let kubernetes = &round.controller.kubernetes;
+    object.set_finalizer(kubernetes, true).await?;
+    if object.status.declares.is_none() {
+        let status = Status { declares: Some(declared.key()), ..object.status.clone() };
+        object.set_status(kubernetes, &status).await?;
+        round.controller.health.count("status_written");
+    }
+    Ok(())
+}
+
+/// Makes the event for an object that was applied.
+pub(super) async fn announce(
+    round: &Round<'_>,
+    object: &Object,
+    declared: &Declared,
+    done: &v1::ApplyPoolsResponse,
+) {
+    round.controller.health.count("applied");
+    let (type_, reason, note) = event(round, object, declared, done);
+    round.controller.announce(&object.reference(), type_, reason, &note).await;
+}
+
+/// Why an object must not be applied yet.
+pub(super) fn waits_for(round: &Round<'_>, object: &Object) -> Option<String> {
+    wait_for_labels(round, object).or_else(|| wait_for_parent(round, object))
+}
+
+pub(super) async fn send(
     round: &Round<'_>,
     request: v1::ApplyPoolsRequest,
 ) -> Result<v1::ApplyPoolsResponse, CallError> {
@@ -77,7 +133,7 @@ async fn send(
 }
 
 /// In a recovery, a pool takes the place of those in its way. That must not be the pool of another object.
-fn would_replace(round: &Round<'_>, diff: &v1::ApplyPoolsResponse) -> Option<String> {
+pub(super) fn would_replace(round: &Round<'_>, diff: &v1::ApplyPoolsResponse) -> Option<String> {
     let mut deleted =
         diff.pools.iter().filter(|it| it.after.is_none()).filter_map(|it| it.before.as_ref());
     deleted.find_map(|pool| {
@@ -140,17 +196,30 @@ fn event(
     done: &v1::ApplyPoolsResponse,
 ) -> (EventType, &'static str, String) {
     let (noun, key) = (object.kind.noun(), declared.key());
+    let is_own = |pool: &v1::PoolSpec| (&pool.space, &pool.name) == (&key.space, &key.name);
+    let change = done.pools.iter().find(|change| change.after.as_ref().is_some_and(is_own));
+    let is_created = change.map_or(done.created > 0, |change| change.before.is_none());
     let was_ready = match object.status.about(object.generation) {
         Some((Why::Applied, _)) => true,
         // Quorate has had it, and then had no data.
-        Some((Why::Waiting, _)) => object.status.range.is_some() && done.created > 0,
+        Some((Why::Waiting, _)) => object.status.range.is_some() && is_created,
         _ => false,
     };
     let pool = round.stored.pools.get(&key).filter(|_| object.kind == Kind::Pool);
     let editor = pool.map(|pool| pool.changed_by.as_str()).filter(|name| !name.is_empty());
-    let (type_, reason, mut note) = match (was_ready, done.created > 0) {
+    let (type_, reason, mut note) = match (was_ready, is_created) {
         (false, true) => (EventType::Normal, "Created", format!("created {noun} {key}")),
-        (false, false) => (EventType::Normal, "Changed", format!("changed {noun} {key}")),
+        (false, false) => {
+            let left = change.and_then(|it| it.before.as_ref()).map(|it| &it.cidr);
+            let note = match object
+                .pool()
+                .filter(|new| left == Some(&new.moved_from) && new.moved_from != new.cidr)
+            {
+                Some(new) => format!("moved {noun} {key} from {} to {}", new.moved_from, new.cidr),
+                None => format!("changed {noun} {key}"),
+            };
+            (EventType::Normal, "Changed", note)
+        }
         (true, true) => (
             EventType::Warning,
             "Restored",
@@ -166,7 +235,7 @@ fn event(
             (EventType::Warning, "Reverted", note)
         }
     };
-    if let outside @ 1.. = done.pools.iter().map(|change| change.left_outside).sum::<u64>() {
+    if let outside @ 1.. = change.map_or(0, |change| change.left_outside) {
         note += &format!(
             ". That leaves {} in use outside it; pods keep their addresses",
             counted(outside, "address")

@@ -2,7 +2,7 @@
 //!
 //! - `object`, `status`: the objects; `api`: reads and writes of one; `definitions`: their CRDs.
 //! - `stored`: what Quorate has; `declarations`: what the objects stand for, for other commands.
-//! - `apply`, `delete`: the work on one object. This file decides the order, and which object stands for what.
+//! - `apply`, `delete`: the work on one object; `together`: on several. This file decides the order, and which object stands for what.
 
 mod api;
 mod apply;
@@ -13,6 +13,7 @@ mod delete;
 mod object;
 mod status;
 mod stored;
+mod together;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,10 +23,13 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kube::runtime::events::EventType;
 use quorate_client::Reason;
 use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::limits::{KnownNodes, surprises_in_groups};
 use quorate_netconf::routes::warnings_of_pool;
+use quorate_proto::v1;
 use tokio::time::Instant;
 
 use super::mirror::Mirror;
+use super::nodes::NODES;
 use super::{AT_ONCE, Controller, ControllerError, keys_of, set_keys, wait};
 use crate::KubernetesError;
 pub use declarations::Declarations;
@@ -37,7 +41,7 @@ use stored::{Stored, Version};
 const SOON: Duration = Duration::from_secs(1);
 
 /// What became of an object.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 enum Verdict {
     /// Quorate had what it says.
     Equal,
@@ -160,6 +164,7 @@ impl Task<'_> {
             }
             verdicts.extend(settled);
         }
+        Box::pin(together::apply_refused(&round, &mut verdicts)).await?;
         let equal = verdicts.iter().filter(|(_, verdict)| *verdict == Verdict::Equal);
         let equal =
             equal.filter_map(|(object, _)| Some((object.uid.clone(), round.fingerprint(object)?)));
@@ -204,8 +209,16 @@ impl Task<'_> {
         if with_usage {
             self.usage_due = Instant::now() + settings.interval;
         }
+        let warnings = warnings(
+            self.controller,
+            &Vec::from_iter(verdicts.iter().filter_map(|(it, _)| it.pool())),
+        );
         let writes = verdicts.iter().filter_map(|(object, verdict)| {
-            let status = status_after(object, verdict, stored)?;
+            let warning = object
+                .key()
+                .filter(|_| object.kind == Kind::Pool)
+                .and_then(|key| warnings.get(&key));
+            let status = status_after(object, verdict, stored, warning.map_or("", String::as_str))?;
             let is_same = |usage| Status { usage, ..status.clone() } == object.status;
             let counted = if with_usage { &status.usage } else { &object.status.usage };
             (!is_same(counted.clone())).then(|| write_status(self.controller, object, status))
@@ -326,18 +339,39 @@ fn about_one_object(error: Error) -> Result<Verdict> {
     }
 }
 
+/// For each pool with settings that would not do what they say: the first such warning.
+fn warnings(controller: &Controller, pools: &[&v1::PoolSpec]) -> BTreeMap<Key, String> {
+    let nodes = controller.nodes.listing(NODES).unwrap_or_default();
+    let nodes = nodes.iter().map(|(name, node)| (name.clone(), node.labels.clone()));
+    let unfit = KnownNodes::of_cluster(&controller.settings.cluster, nodes).unfit(pools);
+    let of_routes =
+        pools.iter().flat_map(|pool| warnings_of_pool(pool).into_iter().map(|text| (*pool, text)));
+    let all = unfit
+        .into_iter()
+        .map(|it| (it.pool, it.problem))
+        .chain(of_routes)
+        .chain(surprises_in_groups(pools));
+    let mut first = BTreeMap::new();
+    for (pool, text) in all {
+        first.entry(Key { space: pool.space.clone(), name: pool.name.clone() }).or_insert(text);
+    }
+    first
+}
+
 /// `None` if the status is to stay as it is.
-fn status_after(object: &Object, verdict: &Verdict, stored: Option<&Stored>) -> Option<Status> {
+fn status_after(
+    object: &Object,
+    verdict: &Verdict,
+    stored: Option<&Stored>,
+    warning: &str,
+) -> Option<Status> {
     let reserved = object.status.declares.as_ref().filter(|_| object.kind == Kind::Reservation);
     let is_outside = stored.zip(reserved).is_some_and(|(stored, key)| stored.outside.contains(key));
-    let route_warning = object.pool().and_then(|pool| warnings_of_pool(pool).into_iter().next());
     let (why, message) = match verdict {
         Verdict::Equal | Verdict::Changed if is_outside => {
             (Why::Applied, "no pool of its space has these addresses, so it has no effect yet")
         }
-        Verdict::Equal | Verdict::Changed => {
-            (Why::Applied, route_warning.as_deref().unwrap_or_default())
-        }
+        Verdict::Equal | Verdict::Changed => (Why::Applied, warning),
         Verdict::Condition(why, message) => (*why, message.as_str()),
         Verdict::Failed(message) => (Why::Waiting, message.as_str()),
         Verdict::Nothing | Verdict::Outdated => return None,
@@ -362,9 +396,11 @@ async fn write_status(controller: &Controller, before: &Object, status: Status) 
     let now = status
         .about(before.generation)
         .filter(|now| Some(*now) != before.status.about(before.generation));
-    if let Some((why, message)) = now.filter(|(why, _)| !matches!(why, Why::Applied | Why::Waiting))
+    if let Some((why, message)) =
+        now.filter(|(why, message)| *why != Why::Waiting && !message.is_empty())
     {
-        controller.announce(&object.reference(), EventType::Warning, why.into(), message).await;
+        let reason = if why == Why::Applied { "CheckSettings" } else { why.into() };
+        controller.announce(&object.reference(), EventType::Warning, reason, message).await;
     }
     Ok(Verdict::Nothing)
 }

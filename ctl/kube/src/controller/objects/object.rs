@@ -182,13 +182,19 @@ impl Object {
 fn check_labels(spec: &Value, applied: Option<&String>) -> Result<(), String> {
     let applied: Value =
         applied.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    let mut written = applied["spec"]["nodeLabels"].as_object().into_iter().flatten();
-    match written.find(|(key, value)| value.is_null() && spec["nodeLabels"][key].is_null()) {
-        Some((key, _)) => Err(format!(
-            "spec.nodeLabels: {key:?} has no value: write one, or \"\" for an empty one"
-        )),
-        None => Ok(()),
+    for path in ["/nodeLabels", "/nodeSelector/matchLabels"] {
+        let mut written =
+            applied["spec"].pointer(path).and_then(Value::as_object).into_iter().flatten();
+        let is_missing =
+            |key: &String| spec.pointer(path).is_none_or(|labels| labels[key].is_null());
+        if let Some((key, _)) = written.find(|(key, value)| value.is_null() && is_missing(key)) {
+            let path = path.replace('/', ".");
+            return Err(format!(
+                "spec{path}: {key:?} has no value: write one, or \"\" for an empty one"
+            ));
+        }
     }
+    Ok(())
 }
 
 /// `bound` is what the object has declared so far.

@@ -39,6 +39,8 @@ pub(crate) struct Choice {
     pub(crate) opens: Vec<String>,
     /// Set if the pool is a subnet that the node would get with this request.
     pub(crate) new_subnet: Option<Arc<Pool>>,
+    /// For such a subnet: the subnets that the node has in the parents of the same group and precedence.
+    pub(crate) alike: Vec<PoolKey>,
 }
 
 impl Choice {
@@ -56,6 +58,7 @@ impl Choice {
             inline: None,
             opens: Vec::from_iter(outer.placement.is_limited().then(|| outer.key.name.clone())),
             new_subnet: None,
+            alike: Vec::new(),
         }
     }
 
@@ -166,6 +169,7 @@ pub(crate) fn inline(
         inline: Some(Inline { gateway: range.gateway, whole_prefix: range.whole_prefix }),
         opens: Vec::new(),
         new_subnet: None,
+        alike: Vec::new(),
     })
 }
 

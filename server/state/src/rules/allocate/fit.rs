@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use quorate_bugs::planted;
+use quorate_proto::v1::LabelValues;
 
 use crate::index::groups::Group;
 use crate::index::pools::PoolEntry;
@@ -12,10 +13,14 @@ use crate::model::command::{Allocate, InlineRange, PoolChoice, PoolSpec, Slot};
 use crate::model::number::Span;
 use crate::model::outcome::{Refusal, Unfit};
 use crate::model::placement::{Asker, Misfit, Placement};
-use crate::model::record::{Allocation, Assigned};
+use crate::model::record::{Allocation, Assigned, Pool};
 use crate::model::types::{NodeKey, PoolKey, Route};
 use crate::model::version::Rule;
 use crate::rules::allocate::choice::{Choice, asked, inline};
+use crate::rules::allocate::order::Precedence;
+
+/// Most values of a label that a refusal names.
+const NAMED_VALUES: usize = 8;
 
 /// A pool for a request, or the pool or group that does not fit it.
 pub(crate) type Offer = Result<Choice, (PoolKey, Misfit)>;
@@ -106,7 +111,7 @@ impl State {
     ) -> Result<Vec<Offer>, Refusal> {
         let mut offers = Vec::with_capacity(slot.choices.len());
         for choice in self.present_choices(request, slot) {
-            self.add_offers(&mut offers, request.space_of(slot), choice, request.asker())?;
+            self.add_offers(&mut offers, request.space_of(slot), choice, request)?;
         }
         Ok(offers)
     }
@@ -133,23 +138,34 @@ impl State {
         offers: &mut Vec<Offer>,
         space: &str,
         choice: &PoolChoice,
-        asker: Asker<'_>,
+        request: &Allocate,
     ) -> Result<(), Refusal> {
         if let PoolChoice::Inline(range) = choice {
-            offers.push(self.offer_for_range(space, range, asker)?);
+            offers.push(self.offer_for_range(space, range, request.asker())?);
             return Ok(());
         }
         let key = asked(space, choice);
         match (self.pools.get(&key), self.group(&key)) {
-            (Some(entry), _) => offers.push(self.offer(entry, asker)),
-            (None, Some(group)) => offers.append(&mut self.offers_of_group(key, group, asker)),
+            (Some(entry), _) => {
+                offers.push(self.offer(entry, request));
+                // A VM that migrates needs the address that it has from before a move.
+                if offers.last().is_some_and(Result::is_ok) {
+                    offers.extend(
+                        self.moved_from(&key)
+                            .map(|old| self.offer(old, request))
+                            .filter(Result::is_ok),
+                    );
+                }
+            }
+            (None, Some(group)) => offers.append(&mut self.offers_of_group(key, group, request)),
             (None, None) => return Err(Refusal::PoolNotFound(key)),
         }
         Ok(())
     }
 
     /// A pool, or for a parent the subnet of the node.
-    pub(crate) fn offer(&self, entry: &PoolEntry, asker: Asker<'_>) -> Offer {
+    fn offer(&self, entry: &PoolEntry, request: &Allocate) -> Offer {
+        let asker = request.asker();
         let PoolSpec { key, placement, .. } = &entry.pool.spec;
         let misfit = |why| (key.clone(), why);
         self.check_entry(entry, asker).map_err(misfit)?;
@@ -160,8 +176,15 @@ impl State {
         if !per_node.assign {
             return Err(misfit(Misfit::NoSubnetDeclared));
         }
-        let new =
-            self.next_subnet(entry, asker.node).ok_or_else(|| misfit(Misfit::NoSubnetLeft))?;
+        let Some(new) = self.next_subnet(entry, request) else {
+            let assigned = self.group(key).map_or(0, |subnets| subnets.members.len());
+            let are_all_assigned = entry.subnet_capacity() <= assigned as u128;
+            return Err(misfit(if are_all_assigned {
+                Misfit::NoSubnetLeft
+            } else {
+                Misfit::SubnetsKeptBack
+            }));
+        };
         Ok(Choice { new_subnet: Some(new.pool.clone()), ..Choice::of(&new, Some(&entry.pool)) })
     }
 
@@ -180,22 +203,34 @@ impl State {
         Choice::of(entry, entry.is_subnet.then(|| self.parent_of(&entry.pool.spec)).flatten())
     }
 
-    /// First the pools that name the node, then those with labels, then the rest, each by name.
-    fn offers_of_group(&self, key: PoolKey, group: &Group, asker: Asker<'_>) -> Vec<Offer> {
-        let labels = self.labels(asker.node);
-        let names = group.candidates(asker, labels.map(AsRef::as_ref));
-        let mut entries: Vec<_> =
-            names.into_iter().filter_map(|name| self.pools.get(&key.beside(name))).collect();
-        let names_nodes = |entry: &PoolEntry| !entry.pool.spec.placement.nodes.is_empty();
-        entries.sort_by_key(|entry| {
-            (
-                !names_nodes(entry),
-                !names_nodes(entry) && entry.pool.spec.placement.node_labels.is_empty(),
-            )
-        });
-        let waits = labels.is_none() && group.depends_on_labels();
-        let entries = entries.into_iter().filter(|entry| !waits || names_nodes(entry));
-        let mut offers: Vec<_> = entries.map(|entry| self.offer(entry, asker)).collect();
+    /// The pools of a group that fit, in their order.
+    fn offers_of_group(&self, key: PoolKey, group: &Group, request: &Allocate) -> Vec<Offer> {
+        let labels = self.labels(&request.attachment.node);
+        let names = group.candidates(request.asker(), labels.map(AsRef::as_ref));
+        let entries = names.into_iter().filter_map(|name| self.pools.get(&key.beside(name)));
+        let mut entries =
+            Vec::from_iter(entries.map(|it| (Precedence::of(&it.pool.spec.placement), it)));
+        let is_old = group.keeps_old_order() || !self.follows(Rule::PrefersSpecificPools);
+        entries.sort_by_key(
+            |(precedence, _)| if is_old { precedence.in_old_order() } else { *precedence },
+        );
+        // Without the labels, it is not known which pools come first from there on.
+        let unknown_from = group.highest_priority_by_labels().filter(|_| labels.is_none());
+        entries
+            .retain(|(it, _)| unknown_from.is_none_or(|priority| it.is_before_labels_at(priority)));
+        let offer = |&(precedence, entry): &(Precedence, &PoolEntry)| {
+            let mut choice = self.offer(entry, request)?;
+            if choice.new_subnet.is_some() && self.follows(Rule::FindsRoomForSubnets) {
+                let alike = entries.iter().filter(|(other, _)| *other == precedence);
+                let own = alike.filter_map(|(_, it)| {
+                    self.subnet_entry(&it.pool.spec.key, &request.attachment.node)
+                });
+                choice.alike = own.map(|it| it.pool.spec.key.clone()).collect();
+            }
+            Ok(choice)
+        };
+        let (mut offers, waits) =
+            (Vec::from_iter(entries.iter().map(offer)), unknown_from.is_some());
         // The pods of a node need not hear of the pools of others.
         offers.retain(|offer| {
             !matches!(offer, Err((_, Misfit::Node | Misfit::Namespace | Misfit::Label(..))))
@@ -300,13 +335,17 @@ impl State {
 
     /// The pools around an address that a name stands for on any node.
     fn answering_to(&self, space: &str, name: &str, address: IpAddr) -> Vec<Choice> {
-        let is_meant = |spec: &PoolSpec| spec.key.name == name || spec.placement.group == name;
+        let is_meant = |Pool { spec, .. }: &Pool| {
+            spec.key.name == name
+                || spec.placement.group == name
+                || spec.placement.former_name == name
+        };
         let around = self.pools_of_address(space, address);
         let entries = around.iter().filter_map(|key| self.pools.get(key)).filter(|entry| {
             let spec = &entry.pool.spec;
             spec.placement.per_node.is_none()
-                && (is_meant(spec)
-                    || self.parent_of(spec).is_some_and(|parent| is_meant(&parent.spec)))
+                && (is_meant(&entry.pool)
+                    || self.parent_of(spec).is_some_and(|parent| is_meant(parent)))
         });
         entries.map(|entry| self.choice_of(entry)).collect()
     }
@@ -323,14 +362,24 @@ impl State {
         if !limits.namespaces.is_empty() && !limits.namespaces().any(is_namespace) {
             return Err(Misfit::Namespace);
         }
-        if limits.node_labels.is_empty() {
+        if !limits.depends_on_labels() {
             return Ok(());
         }
         planted!(TakesUnknownLabelsForAny if self.labels(node).is_none() => return Ok(()));
         let labels = self.labels(node).ok_or(Misfit::LabelsUnknown)?;
-        match limits.node_labels.iter().find(|(key, value)| labels.get(*key) != Some(value)) {
-            Some((key, value)) => Err(Misfit::Label(key.clone(), value.clone())),
-            None => Ok(()),
+        if let Some((key, value)) =
+            limits.node_labels.iter().find(|(key, value)| labels.get(*key) != Some(value))
+        {
+            return Err(Misfit::Label(format!("{key}={value}")));
         }
+        for (key, values) in &limits.node_selector {
+            if labels.get(key).is_none_or(|own| !values.is_empty() && !values.contains(own)) {
+                // A long list would not fit into the status of a call.
+                let more = (values.len() > NAMED_VALUES).then(|| "...".to_owned());
+                let values = values.iter().take(NAMED_VALUES).cloned().chain(more).collect();
+                return Err(Misfit::Label(LabelValues { key: key.clone(), values }.to_string()));
+            }
+        }
+        Ok(())
     }
 }

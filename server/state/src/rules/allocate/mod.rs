@@ -3,9 +3,11 @@
 
 pub(crate) mod choice;
 pub(crate) mod fit;
+mod order;
 pub(crate) mod overlap_mode;
 pub(crate) mod pick;
 mod ranges;
+mod subnet;
 
 use std::net::IpAddr;
 use std::sync::Arc;

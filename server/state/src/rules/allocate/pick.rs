@@ -279,10 +279,24 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// The next free address, by the pool's order, of the first choice that has one.
     fn next_in_order(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
-        choices.iter().find_map(|choice| {
+        self.needed(choices).find_map(|choice| {
             let number = self.least_likely_in_use(choice);
             Some((choice, number.or_else(|| self.next_from(choice, choice.span.first))?))
         })
+    }
+
+    /// The choices without the new subnets that the node does not need, because a subnet that it has will do.
+    fn needed(&self, choices: &'a [Choice]) -> impl Iterator<Item = &'a Choice> {
+        choices.iter().filter(move |choice| {
+            let is_enough = |own: &Choice| choice.alike.contains(&own.pool) && self.has_room(own);
+            choice.alike.is_empty() || !choices.iter().any(is_enough)
+        })
+    }
+
+    /// Whether a choice has a free address, or will give one within seconds that waits for no pod.
+    fn has_room(&self, choice: &Choice) -> bool {
+        let next = || self.family_index(choice)?.cooling.get(&self.longest_released_of(choice)?.2);
+        self.has_free(choice) || next().is_some_and(|it| self.state.waits_for(it).is_none())
     }
 
     /// The next free address, by the pool's order, from `first` to the end of the range.
@@ -331,8 +345,8 @@ impl<'s, 'a> Search<'s, 'a> {
     /// The cooling address of the lowest rank that was released longest ago, if its shortest
     /// cool-down is over. To wait some seconds for it is better than to take one of a higher rank.
     fn longest_released(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
-        let ((_, released, number), choice) = choices
-            .iter()
+        let ((_, released, number), choice) = self
+            .needed(choices)
             .filter_map(|choice| Some((self.longest_released_of(choice)?, choice)))
             .min_by_key(|((rank, released, number), choice)| {
                 (*rank, *released, choice.span.family, *number)

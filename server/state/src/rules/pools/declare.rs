@@ -11,6 +11,7 @@ use crate::rules::apply::Apply;
 impl Apply<'_> {
     pub(crate) fn declare(&mut self, declared: &Declaration) -> Outcome {
         let plan = self.state.plan(declared)?;
+        plan.moves.iter().for_each(|(pool, remainder)| self.exchange(pool, remainder));
         let mut networks = Vec::new();
         for change in &plan.pools {
             match change {

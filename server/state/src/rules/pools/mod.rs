@@ -3,6 +3,7 @@
 mod declare;
 mod labels;
 mod layout;
+mod moves;
 mod plan;
 mod reservation;
 
@@ -17,9 +18,10 @@ use crate::index::packed::Packed;
 use crate::index::space::{kept_out, next_hops};
 use crate::index::state::State;
 use crate::index::stored::Write;
-use crate::model::command::{DeclaredPool, PoolSpec};
+use crate::model::command::{Declaration, DeclaredPool, PoolSpec};
 use crate::model::number::{Family, Span};
 use crate::model::outcome::{Done, Outcome, Refusal};
+use crate::model::placement::Placement;
 use crate::model::range::{Bounds, check_exclusions, usable_span};
 use crate::model::record::{Allocation, Pool};
 use crate::model::types::{Order, PoolKey, Revision};
@@ -53,11 +55,23 @@ impl Apply<'_> {
         let Some(old) = self.state.pool(&spec.key) else {
             return Err(Refusal::PoolNotFound(spec.key.clone()));
         };
-        self.state.check_network(&spec)?;
+        let moves = self.state.moving(pool).is_some();
+        if !moves {
+            self.state.check_network(&spec)?;
+        }
         let actual = old.updated;
         if let Some(expected) = expected.filter(|expected| *expected != actual) {
             let pool = spec.key.clone();
             return Err(Refusal::RevisionMismatch { pool, expected, actual });
+        }
+        if moves {
+            self.declare(&Declaration { pools: vec![pool.clone()], ..Declaration::default() })?;
+            return self
+                .state
+                .pool(&spec.key)
+                .cloned()
+                .map(Done::Pool)
+                .ok_or(Refusal::PoolNotFound(spec.key));
         }
         // To choose the node of a subnet is to declare it. To disable it is not.
         let inline = (old.spec.placement != spec.placement).then_some(false);
@@ -129,6 +143,7 @@ impl Apply<'_> {
         if spec.order != Order::Sequential && self.state.cursors.contains_key(&key) {
             self.write(Write::Cursor(key.clone(), None));
         }
+        let keeps_old_order = self.settle_order(&key, &spec.placement);
         let old = self.state.pool(&key).cloned();
         if old.as_ref().is_none_or(|old| old.spec.cidr != spec.cidr) {
             self.note_widened();
@@ -137,7 +152,7 @@ impl Apply<'_> {
             Some(old) => Pool { spec, updated, stands_for: None, ..Pool::clone(&old) },
             None => Pool { created: updated, updated, ..Pool::of(spec) },
         };
-        pool.inline = inline.unwrap_or(pool.inline);
+        (pool.inline, pool.keeps_old_order) = (inline.unwrap_or(pool.inline), keeps_old_order);
         if self.state.follows(Rule::RecordsPoolChanges) {
             (pool.changed_wall_ms, pool.changed_by) = (self.at.wall_ms, self.actor.to_owned());
         }
@@ -164,9 +179,14 @@ impl State {
         let mut spec = pool.spec.clone();
         if let Some(old) = self.pool(&spec.key) {
             spec.disabled = if pool.keeps_disabled { old.spec.disabled } else { spec.disabled };
-            if pool.keeps_placement {
-                spec.placement.clone_from(&old.spec.placement);
-            }
+            let (new, old) = (&pool.spec.placement, &old.spec.placement);
+            let selection = if pool.keeps_selection { old } else { new };
+            spec.placement = Placement {
+                node_selector: selection.node_selector.clone(),
+                priority: selection.priority,
+                former_name: selection.former_name.clone(),
+                ..if pool.keeps_placement { old } else { new }.clone()
+            };
         }
         spec
     }
@@ -201,8 +221,8 @@ impl State {
             "the pool is named after its network. Create another pool instead".to_owned()
         } else if !cidr.contains(&old) {
             format!(
-                "it does not contain {old}. To use fewer addresses, set the first and last one. To move, create another \
-                 pool and run `quoratectl pool drain` on this one"
+                "it does not contain {old}. To use fewer addresses, set the first and last one. To move the pool, run \
+                 `quoratectl pool move`, or add `movedFrom: {old}` to its file or object"
             )
         } else if !self.follows(Rule::WidensPools) {
             let version = Rule::WidensPools.since();

@@ -52,7 +52,10 @@ impl State {
         }
         let specs: BTreeMap<_, _> =
             wanted.iter().map(|(key, pool)| (*key, self.with_kept(pool))).collect();
-        for (key, spec) in &specs {
+        let groups =
+            BTreeSet::from_iter(specs.iter().map(|(key, spec)| key.beside(&spec.placement.group)));
+        let mut named = BTreeSet::from_iter(groups.iter().chain(specs.keys().copied()).cloned());
+        for ((key, spec), pool) in specs.iter().zip(wanted.values()) {
             let group = key.beside(&spec.placement.group);
             let parent = specs.get(&group).map_or_else(|| self.division_over(spec), Division::of);
             let spec = parent.map_or_else(|| spec.clone(), |parent| parent.complete(spec.clone()));
@@ -63,11 +66,17 @@ impl State {
                 plan.unchanged += 1;
                 continue;
             }
-            match old.filter(|old| {
+            if let Some(old) = self.moving(pool) {
+                let remainder = self.plan_remainder(&old.spec, &spec, &named)?;
+                named.insert(remainder.key().clone());
+                plan.moves.push((spec.key.clone(), remainder.key().clone()));
+                plan.pools.push(remainder);
+            } else if old.is_some_and(|old| {
                 self.may_be_replaced(&old.pool) && key.name != old.pool.spec.cidr.to_string()
             }) {
-                Some(_) => self.check_own_spaces(&key.space, spec.cidr)?,
-                None => self.check_network(&spec)?,
+                self.check_own_spaces(&key.space, spec.cidr)?;
+            } else {
+                self.check_network(&spec)?;
             }
             self.check_settings(&spec).map_err(|why| of_object(&format!("pool {key}"), why))?;
             plan.pools.push(match old {
@@ -75,17 +84,21 @@ impl State {
                 None => Change::Create(spec),
             });
         }
+        let moved = Vec::from_iter(
+            plan.moves.iter().flat_map(|(pool, rest)| self.exchanged_subnets(pool, rest)),
+        );
+        let remainders = plan.moves.iter().map(|(_, remainder)| remainder);
+        let staying = BTreeSet::from_iter(moved.iter().map(|it| &it.spec.key).chain(remainders));
         let replaced = self.in_the_way(plan.pools.iter().filter_map(Change::after), |key| {
-            wanted.contains_key(key)
+            wanted.contains_key(key) || staying.contains(key)
         });
         plan.pools.splice(..0, replaced.into_iter().map(Change::Delete));
         if declared.prune {
-            let groups =
-                specs.iter().map(|(key, spec)| key.beside(&spec.placement.group)).collect();
             self.plan_pruning(&wanted, &groups, plan);
         }
-        let layout =
-            Layout::after(self, plan.pools.iter().map(|change| (change.key(), change.after())));
+        let moved = moved.iter().map(|it| (&it.spec.key, Some(&it.spec)));
+        let changes = moved.chain(plan.pools.iter().map(|change| (change.key(), change.after())));
+        let layout = Layout::after(self, changes).with_moves(&plan.moves);
         layout.check().map_err(|breach| of_object(&format!("pool {}", breach.0), breach.1))
     }
 

@@ -148,20 +148,11 @@ impl Apply<'_> {
     /// Finds another pool for the addresses of one that is deleted, or has another network now. Their pods keep them.
     pub(crate) fn rehouse(&mut self, old: &Pool) {
         let PoolSpec { key, cidr, placement, .. } = &old.spec;
-        if self.state.pool(key).is_some_and(|it| it.spec.cidr.contains(cidr))
-            || self.state.allocations.given(key) == 0
-        {
+        if self.state.pool(key).is_some_and(|it| it.spec.cidr.contains(cidr)) {
             return;
         }
         let name = old.stands_for.as_deref().unwrap_or(&placement.group);
-        let owners = BTreeSet::from_iter(
-            self.state.owners_in(&key.space, *cidr).map(|it| it.attachment.clone()),
-        );
-        for attachment in owners {
-            let Some(mut owner) = self.state.allocations.get(&attachment).map(Arc::unwrap_or_clone)
-            else {
-                continue;
-            };
+        for mut owner in self.state.given_by(&old.spec) {
             for held in owner.addresses.iter_mut().filter(|held| held.pool == *key) {
                 let reported = ReportedAddress { space: key.space.clone(), address: held.address };
                 if let Some(choice) = self.pool_of_reported(&reported, name) {

@@ -47,6 +47,12 @@ fn is_within(limits: &Placement, ask: &Allocate, state: &State) -> bool {
         && (limits.namespaces.is_empty()
             || namespaces.iter().any(|it| limits.namespaces.contains(it)))
         && limits.node_labels.iter().all(has)
+        && limits.node_selector.iter().all(|(key, values)| {
+            state
+                .labels(node)
+                .and_then(|own| own.get(key))
+                .is_some_and(|it| values.is_empty() || values.contains(it))
+        })
 }
 
 fn judge_limits(scene: &Scene<'_>) {
@@ -89,7 +95,10 @@ fn judge_subnets(scene: &Scene<'_>) {
     );
     for was in subnets(scene.before).filter(|it| !it.placement.nodes.is_empty() && !is_of_operator)
     {
-        assert_eq!(scene.after.pool(&was.key).map(|now| &now.spec), Some(was));
+        let is_idle = matches!(scene.command, Command::ReleaseSubnets(node) if was.placement.nodes.contains(node))
+            && scene.before.pool(&was.key).is_some_and(|it| it.inline)
+            && scene.before.counters(&was.key).is_some_and(|it| it.allocated == 0);
+        assert_eq!(scene.after.pool(&was.key).map(|now| &now.spec), Some(was).filter(|_| !is_idle));
     }
 }
 

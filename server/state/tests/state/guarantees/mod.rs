@@ -21,6 +21,7 @@ mod overlap_mode;
 mod recorded;
 mod recovering;
 mod retired;
+mod room;
 mod settings;
 mod steady;
 mod twins;

@@ -42,23 +42,38 @@ impl Model {
         if declared.keeps_placement {
             spec.placement = pool.spec.placement.clone();
         }
-        if spec.cidr != pool.spec.cidr {
+        let selection =
+            &if declared.keeps_selection { &pool.spec } else { &declared.spec }.placement;
+        (spec.placement.node_selector, spec.placement.priority) =
+            (selection.node_selector.clone(), selection.priority);
+        spec.placement.former_name.clone_from(&selection.former_name);
+        let moves = self.version >= 4
+            && declared.moved_from == Some(pool.spec.cidr)
+            && spec.cidr != pool.spec.cidr;
+        if spec.cidr != pool.spec.cidr && !moves {
             if self.version < 2 || !spec.cidr.contains(&pool.spec.cidr) {
                 return Err(Kind::PoolImmutable);
             }
-            let mut given = self.holdings.values().flat_map(|holding| &holding.given);
-            if given.any(|given| {
-                is_own(&spec.key.space, &given.pool.space, spec.cidr)
-                    && self.pools[&given.pool].spec.cidr == spec.cidr
-            }) {
-                return Err(Kind::RangeInUse);
-            }
+            self.check_own_spaces(&spec)?;
         }
         if if_revision.is_some_and(|expected| expected != pool.updated) {
             return Err(Kind::RevisionMismatch);
         }
+        if moves {
+            return self.move_pool(spec, revision);
+        }
         let is_made = pool.is_made && pool.spec.placement == spec.placement;
         self.set_pool(self.completed(&spec), is_made, revision)
+    }
+
+    /// Refuses a new network that ranges use in a space of their own.
+    pub(super) fn check_own_spaces(&self, spec: &PoolSpec) -> Result<(), Kind> {
+        let mut given = self.holdings.values().flat_map(|holding| &holding.given);
+        let is_in_use = given.any(|given| {
+            is_own(&spec.key.space, &given.pool.space, spec.cidr)
+                && self.pools[&given.pool].spec.cidr == spec.cidr
+        });
+        if is_in_use { Err(Kind::RangeInUse) } else { Ok(()) }
     }
 
     fn set_pool(
@@ -76,7 +91,7 @@ impl Model {
         Ok(Expected::Pool(spec.key))
     }
 
-    fn check_pool(&self, spec: &PoolSpec) -> Result<(), Kind> {
+    pub(super) fn check_pool(&self, spec: &PoolSpec) -> Result<(), Kind> {
         Bounds::of(spec).addresses()?;
         if let Some(gateway) = spec.gateway {
             let is_router_of_link = self.version >= 2

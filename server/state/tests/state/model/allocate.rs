@@ -396,7 +396,7 @@ impl Model {
     }
 
     fn pick_free(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
-        request.enabled(slot).find_map(|(index, choice)| {
+        self.needed(request, slot).into_iter().find_map(|(index, choice)| {
             let is_free = |a: &IpAddr| self.is_free(request, &choice.pool.space, *a);
             let free: Vec<IpAddr> = choice.open().filter(is_free).collect();
             let after_cursor = match choice.order {
@@ -411,20 +411,37 @@ impl Model {
         })
     }
 
+    /// The choices that give new addresses, but no new subnet while an equal one of the node has room.
+    fn needed<'a>(&self, request: &'a Request<'_>, slot: usize) -> Vec<(usize, &'a Choice)> {
+        let has_room = |own: &Choice| {
+            let space = &own.pool.space;
+            let next = self
+                .oldest_of(request, own)
+                .map(|(.., address)| &self.resting[&(space.clone(), address)]);
+            own.open().any(|it| self.is_free(request, space, it))
+                || next.is_some_and(|it| it.waits_for.is_none())
+        };
+        let is_needed = |(_, new): &(usize, &Choice)| {
+            !request.enabled(slot).any(|(_, own)| new.alike.contains(&own.pool) && has_room(own))
+        };
+        request.enabled(slot).filter(is_needed).collect()
+    }
+
+    /// The cooling address that a choice would give away first.
+    fn oldest_of(&self, request: &Request<'_>, choice: &Choice) -> Option<(Rank, u64, IpAddr)> {
+        let space = &choice.pool.space;
+        let available = choice.open().filter(|it| self.could_have(request, space, *it));
+        available
+            .filter_map(|it| {
+                self.resting.get(&(space.clone(), it)).map(|rest| (rest.rank, rest.released, it))
+            })
+            .min()
+    }
+
     fn pick_oldest(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
-        let mut oldest: Option<(Rank, u64, IpAddr, usize)> = None;
-        for (index, choice) in request.enabled(slot) {
-            let space = &choice.pool.space;
-            for address in &Vec::from_iter(choice.open()) {
-                if !self.could_have(request, space, *address) {
-                    continue;
-                }
-                let Some(resting) = self.resting.get(&(space.clone(), *address)) else { continue };
-                let this = (resting.rank, resting.released, *address, index);
-                oldest = Some(oldest.map_or(this, |oldest| oldest.min(this)));
-            }
-        }
-        let (_, released, address, index) = oldest?;
+        let each = self.needed(request, slot).into_iter();
+        let ((_, released, address), index) =
+            each.filter_map(|(index, it)| Some((self.oldest_of(request, it)?, index))).min()?;
         (released + REUSE_AFTER_MS * NANOS_A_MS <= self.clock).then_some((address, index))
     }
 

@@ -7,6 +7,7 @@ use quorate_state::placement::Placement;
 use quorate_state::types::{Order, PoolKey};
 
 use super::allocate::space_of;
+use super::order::{has_labels, score};
 use super::range::{Bounds, Choice};
 use super::subnet::is_place;
 use super::{Kind, Model};
@@ -22,7 +23,8 @@ pub(super) enum No {
 pub(super) type Offer = Result<Choice, No>;
 
 pub(super) fn has_limits(spec: &PoolSpec) -> bool {
-    spec.placement != Placement { group: spec.placement.group.clone(), ..Placement::default() }
+    let Placement { group, priority, former_name, .. } = spec.placement.clone();
+    spec.placement != Placement { group, priority, former_name, ..Placement::default() }
 }
 
 /// The choices up to the first offer that waits for labels.
@@ -44,7 +46,7 @@ impl Model {
 
     fn fits(&self, spec: &PoolSpec, ask: &Allocate) -> Result<(), No> {
         let (node, namespace) = (&ask.attachment.node, &ask.pod.namespace);
-        let Placement { nodes, node_labels, namespaces, .. } = &spec.placement;
+        let Placement { nodes, node_labels, node_selector, namespaces, .. } = &spec.placement;
         let is_node = nodes
             .iter()
             .any(|it| it.name == node.name && ["", &node.cluster].contains(&&*it.cluster));
@@ -58,6 +60,12 @@ impl Model {
         }
         for (key, value) in node_labels {
             if self.labels.get(node).ok_or(No::Waits)?.get(key) != Some(value) {
+                return Err(No::Never);
+            }
+        }
+        for (key, values) in node_selector {
+            let own = self.labels.get(node).ok_or(No::Waits)?.get(key).ok_or(No::Never)?;
+            if !values.is_empty() && !values.contains(own) {
                 return Err(No::Never);
             }
         }
@@ -89,22 +97,39 @@ impl Model {
         };
         let key = PoolKey { space: space.to_owned(), name: name.clone() };
         if let Some(pool) = self.pools.get(&key) {
-            return Ok(vec![self.offer(&pool.spec, ask)]);
+            let own = self.offer(&pool.spec, ask);
+            let remainders = self.remainders(&key).into_iter().filter(|_| own.is_ok());
+            let remainders =
+                Vec::from_iter(remainders.map(|it| self.offer(it, ask)).filter(Result::is_ok));
+            return Ok([vec![own], remainders].concat());
         }
-        let members = self.members(&key);
+        let members = self.in_order(&key);
         if members.is_empty() {
             return Err(Kind::PoolNotFound(key));
         }
-        let (by_node, others): (Vec<_>, Vec<_>) =
-            members.into_iter().partition(|it| !it.placement.nodes.is_empty());
-        let (by_label, rest): (Vec<_>, Vec<_>) =
-            others.into_iter().partition(|it| !it.placement.node_labels.is_empty());
-        let offers = |specs: Vec<&PoolSpec>| {
-            Vec::from_iter(specs.into_iter().map(|spec| self.offer(spec, ask)))
+        let node = &ask.attachment.node;
+        // A pool that depends on unknown labels could come before all others of its priority that name no node.
+        let could_overtake = |labelled: &&PoolSpec, spec: &PoolSpec| {
+            labelled.placement.nodes.is_empty()
+                && has_labels(&labelled.placement)
+                && score(labelled)[..2] >= score(spec)[..2]
         };
-        let waits = !by_label.is_empty() && !self.labels.contains_key(&ask.attachment.node);
-        let wait = Vec::from_iter(waits.then_some(Err(No::Waits)));
-        Ok([offers(by_node), wait, offers(by_label), offers(rest)].concat())
+        let offer = |spec: &&PoolSpec| {
+            if !self.labels.contains_key(node) && members.iter().any(|it| could_overtake(it, spec))
+            {
+                return Err(No::Waits);
+            }
+            let choice = self.offer(spec, ask)?;
+            let equals = members.iter().filter(|it| {
+                self.version >= 4 && choice.to_make.is_some() && score(it) == score(spec)
+            });
+            let own = equals
+                .flat_map(|it| self.members(&it.key))
+                .filter(|it| it.placement.nodes.contains(node));
+            let alike = own.map(|it| it.key.clone()).collect();
+            Ok(Choice { alike, ..choice })
+        };
+        Ok(members.iter().map(offer).collect())
     }
 
     fn offer(&self, spec: &PoolSpec, ask: &Allocate) -> Offer {
@@ -116,7 +141,7 @@ impl Model {
         {
             return Ok(self.named(own));
         }
-        let new = self.next_subnet(spec, node).filter(|_| per_node.assign).ok_or(No::Never)?;
+        let new = self.next_subnet(spec, ask).filter(|_| per_node.assign).ok_or(No::Never)?;
         let gateway = new.gateway.filter(|_| !new.allocate_gateway);
         Ok(Choice { gateway, to_make: Some(new.clone()), ..self.named(&new) })
     }
@@ -139,6 +164,7 @@ impl Model {
                 .chain(spec.gateway.or(outer.gateway))
                 .collect(),
             to_make: None,
+            alike: Vec::new(),
         }
         .without_closed(self, &[outer])
     }
@@ -219,7 +245,9 @@ impl Model {
         };
         let meant = self.specs(space).into_iter().filter(|spec| {
             let outer = self.parent(spec).unwrap_or(spec);
-            [&spec.key.name, &spec.placement.group, &outer.placement.group].contains(&name)
+            let is_remainder = outer.placement.former_name == *name;
+            ([&spec.key.name, &spec.placement.group, &outer.placement.group].contains(&name)
+                || is_remainder)
                 && spec.placement.per_node.is_none()
                 && spec.cidr.contains(&address)
         });

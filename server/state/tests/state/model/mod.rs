@@ -3,7 +3,7 @@
 //! It scans plain maps and vectors, address by address: slow, but easy to verify. It uses only the
 //! types of commands and outcomes from the crate.
 //!
-//! Reading order: here, [`range`], [`fit`], [`subnet`], [`allocate`], [`release`], [`guest`], [`node`], [`availability`],
+//! Reading order: here, [`range`], [`fit`], [`order`], [`subnet`], [`moves`], [`allocate`], [`release`], [`guest`], [`node`], [`availability`],
 //! [`admin`], [`expected`], [`agree`], [`reached`].
 
 mod admin;
@@ -13,7 +13,9 @@ mod availability;
 mod expected;
 mod fit;
 mod guest;
+mod moves;
 mod node;
+mod order;
 mod range;
 mod reached;
 mod release;
@@ -167,6 +169,8 @@ pub(crate) struct Model {
     pub(crate) nodes: BTreeMap<NodeKey, NodeFacts>,
     pub(crate) labels: BTreeMap<NodeKey, Labels>,
     pub(crate) reservations: Vec<ReservationSpec>,
+    /// The groups that keep the order of version 3.
+    pub(crate) old_orders: BTreeSet<PoolKey>,
 }
 
 impl Model {
@@ -183,6 +187,7 @@ impl Model {
             Ok(expected) => {
                 *self = draft;
                 self.drop_unassigned();
+                self.end_old_orders();
                 self.let_time_pass();
                 expected
             }
@@ -217,6 +222,7 @@ impl Model {
             Command::RetireNode { node, machine_id, silent_at } => {
                 self.retire(node, machine_id.as_deref(), *silent_at, at.revision)
             }
+            Command::ReleaseSubnets(node) => Ok(self.release_subnets(node)),
             Command::LabelNode { node, change } => Ok(self.label(node, change.as_ref())),
             Command::AcceptNode { node, machine_id } => self.accept(node, machine_id, at.revision),
             Command::CreatePool(spec) => self.create_pool(spec, at.revision),
@@ -236,6 +242,9 @@ impl Model {
                 self.version = before.max(*version);
                 if before < 3 && self.version >= 3 {
                     self.upgrade_resting();
+                }
+                if before < 4 && self.version >= 4 {
+                    self.keep_old_orders();
                 }
                 Ok(Expected::Version(self.version))
             }

@@ -34,6 +34,8 @@ pub(super) struct Choice {
     pub(super) has_gateway: bool,
     /// Set if the pool does not exist.
     pub(super) to_make: Option<PoolSpec>,
+    /// For a new subnet: those that the node has in equal parents of the group.
+    pub(super) alike: Vec<PoolKey>,
 }
 
 impl Choice {

@@ -60,6 +60,11 @@ pub(crate) const EVERY_NAME: &[&str] = &[
     "subnet adopted",
     "subnet without a node",
     "subnet deleted",
+    "subnets released",
+    "no subnet released",
+    "moved",
+    "moved back",
+    "old order kept",
 ];
 
 impl Expected {
@@ -77,6 +82,8 @@ impl Expected {
             Expected::Accepted(_) => "accepted",
             Expected::Pool(_) => "pool",
             Expected::Labelled(_) => "labelled",
+            Expected::SubnetsReleased(all) if all.is_empty() => "no subnet released",
+            Expected::SubnetsReleased(_) => "subnets released",
             Expected::PoolDeleted => "pool deleted",
             Expected::Reservation(_) => "reservation",
             Expected::ReservationDeleted => "reservation deleted",
@@ -140,6 +147,17 @@ impl Model {
                     Some("collected by boot")
                 }
                 _ => was.has_returned.then_some("has returned"),
+            });
+        }
+        found.extend((!self.old_orders.is_empty()).then_some("old order kept"));
+        for key in
+            self.pools.keys().filter(|key| !self.pools[key].spec.placement.former_name.is_empty())
+        {
+            found.extend(match before.pools.get(key) {
+                None => Some("moved"),
+                Some(was) => {
+                    (!self.pools[key].spec.cidr.contains(&was.spec.cidr)).then_some("moved back")
+                }
             });
         }
         for (key, was) in &before.pools {

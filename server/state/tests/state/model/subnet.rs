@@ -1,16 +1,18 @@
 //! Parents and their subnets, and the rules between pools.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_state::command::PoolSpec;
+use quorate_state::command::{Allocate, PoolSpec, ReservationSpec};
 use quorate_state::placement::Placement;
 use quorate_state::types::{NodeKey, Order, PoolKey, Revision};
 
 use super::fit::has_limits;
 use super::range::{Bounds, addresses_of};
-use super::{Given, Kind, Model, Pool};
+use super::{Expected, Given, Kind, Model, Pool};
+use crate::sequence::names::{fits, returns_as};
 
 fn is_excluded(spec: &PoolSpec, address: IpAddr) -> bool {
     spec.exclude.iter().any(|net| net.contains(&address))
@@ -62,12 +64,21 @@ pub(super) fn is_place(parent: &PoolSpec, net: IpNet) -> bool {
 
 /// The addresses that the subnets of a parent would hand out if all existed.
 pub(super) fn capacity_of_parent(parent: &PoolSpec) -> Vec<IpAddr> {
+    capacity(parent, needs_own_gateways(parent))
+}
+
+/// Whether only the address at the index of the gateway is left for pods.
+fn needs_own_gateways(parent: &PoolSpec) -> bool {
+    capacity(&PoolSpec { exclude: Vec::new(), ..parent.clone() }, false).is_empty()
+}
+
+fn capacity(parent: &PoolSpec, with_gateways: bool) -> Vec<IpAddr> {
     let of = |net: IpNet| {
         let spec = made(parent, net, Some(&NodeKey::default()));
         let is_inner = |it: &IpAddr| ![net.network(), net.broadcast()].contains(it);
         let mut all = allowed_by(parent, net);
         all.retain(|it| spec.whole_prefix || parent.whole_prefix || is_inner(it));
-        all.retain(|it| spec.allocate_gateway || spec.gateway != Some(*it));
+        all.retain(|it| with_gateways || spec.allocate_gateway || spec.gateway != Some(*it));
         all
     };
     networks_of(parent).into_iter().flat_map(of).collect()
@@ -98,21 +109,73 @@ impl Model {
         self.parent(spec).map_or(spec.clone(), |parent| completed(parent, spec.clone()))
     }
 
-    pub(super) fn next_subnet(&self, parent: &PoolSpec, node: &NodeKey) -> Option<PoolSpec> {
+    pub(super) fn next_subnet(&self, parent: &PoolSpec, ask: &Allocate) -> Option<PoolSpec> {
         let space = &parent.key.space;
+        let is_for_pod =
+            |it: &ReservationSpec| fits(it.identity.as_deref(), &ask.pod, self.version);
         let is_used = |address: &IpAddr| {
             let in_pool =
                 |it: &&PoolSpec| it.cidr.contains(address) && !it.cidr.contains(&parent.cidr);
             self.owner(space, *address).is_some()
-                || self.reservation(space, *address).is_some()
+                || self.version < 4 && self.reservation(space, *address).is_some()
                 || self.specs(space).iter().any(in_pool)
         };
-        let unused =
-            networks_of(parent).into_iter().filter(|net| !addresses_of(*net).iter().any(is_used));
-        let gives = capacity_of_parent(parent);
-        let mut useful = unused
-            .filter(|net| gives.iter().any(|it| net.contains(it) && !self.is_gateway(space, *it)));
-        useful.next().map(|net| made(parent, net, Some(node)))
+        let mut gives = capacity_of_parent(parent);
+        gives.retain(|it| {
+            !self.is_gateway(space, *it) && self.reservation(space, *it).is_none_or(is_for_pod)
+        });
+        let mut free = networks_of(parent);
+        free.retain(|net| {
+            !addresses_of(*net).iter().any(is_used) && gives.iter().any(|it| net.contains(it))
+        });
+        let is_kept = |address: &IpAddr| {
+            self.resting.contains_key(&(space.clone(), *address))
+                || self
+                    .reservation(space, *address)
+                    .is_some_and(|it| it.identity.is_some() && !is_for_pod(it))
+        };
+        let mut wishes = Vec::new();
+        if self.version >= 4 {
+            free.sort_by_key(|net| addresses_of(*net).iter().any(is_kept));
+            wishes = self.wishes(parent, ask);
+        }
+        let wished = |(first, last): &(IpAddr, IpAddr)| {
+            free.iter().find(|net| *first <= net.broadcast() && net.network() <= *last)
+        };
+        let net = wishes.iter().find_map(wished).or(free.first())?;
+        Some(made(parent, *net, Some(&ask.attachment.node)))
+    }
+
+    /// The ranges that are reserved for a pod, and then the address that it has released last.
+    fn wishes(&self, parent: &PoolSpec, ask: &Allocate) -> Vec<(IpAddr, IpAddr)> {
+        let space = &parent.key.space;
+        let reserved = self.reservations.iter().filter(|it| {
+            it.space == *space && fits(it.identity.as_deref(), &ask.pod, self.version)
+        });
+        let mut wishes = Vec::from_iter(reserved.map(|it| (it.first, it.last)));
+        wishes.sort_unstable();
+        let identity = returns_as(&ask.pod, self.version);
+        let waiting = self.resting.iter().filter(|((of, address), rest)| {
+            of == space
+                && address.is_ipv4() == parent.cidr.addr().is_ipv4()
+                && identity.is_some()
+                && (rest.waits_for, &rest.attachment.ifname) == (identity, &ask.attachment.ifname)
+        });
+        let last = waiting.min_by_key(|(_, rest)| Reverse(rest.released));
+        wishes.extend(last.map(|((_, address), _)| (*address, *address)));
+        wishes
+    }
+
+    pub(super) fn release_subnets(&mut self, node: &NodeKey) -> Expected {
+        let idle = self.pools.values().filter(|Pool { spec, is_made, .. }| {
+            *is_made
+                && self.parent(spec).is_some()
+                && spec.placement.nodes.contains(node)
+                && self.counts(&spec.key.space, spec.cidr).0 == 0
+        });
+        let keys = Vec::from_iter(idle.map(|it| it.spec.key.clone()));
+        self.pools.retain(|key, _| !keys.contains(key));
+        Expected::SubnetsReleased(keys)
     }
 
     /// The nodes with an address of a network on an interface, and the prefix length of that address.
@@ -183,6 +246,7 @@ impl Model {
         let PoolSpec { key, placement, .. } = spec;
         let others = Vec::from_iter(self.specs(&key.space).into_iter().filter(|it| it.key != *key));
         let is_right = placement.group != key.name
+            && placement.former_name != key.name
             && match others.iter().find(|it| it.key.name == placement.group) {
                 Some(parent) => self.is_good_subnet(parent, spec),
                 None => true,
@@ -262,6 +326,9 @@ impl Model {
         is_place(parent, spec.cidr)
             && spec.key.name == spec.cidr.to_string()
             && spec.cool_down_ms == 0
+            && !(needs_own_gateways(parent)
+                && spec.gateway.is_some()
+                && spec.gateway == gateway_in(parent, spec.cidr))
             && (is_as_before || is_for_one)
             && !self.members(&parent.key).iter().filter(|it| it.key != spec.key).any(is_rival)
             && spec.placement == Placement { group, nodes: nodes.clone(), ..Placement::default() }
@@ -292,6 +359,7 @@ impl Model {
             && per_node.gateway_index.is_none_or(|index| usable.contains(&index))
             && per_node.exclude.iter().all(|(first, last)| first <= last && *last < size)
             && !capacity_of_parent(&PoolSpec { exclude: Vec::new(), ..spec.clone() }).is_empty()
+            && (!needs_own_gateways(spec) || self.version >= 4 && !per_node.assign)
             && self.members(&spec.key).iter().all(|it| is_place(spec, it.cidr))
             && (self.members(&spec.key).is_empty()
                 || self.pools.get(&spec.key).is_some_and(|old| fixed(&old.spec) == fixed(spec)))

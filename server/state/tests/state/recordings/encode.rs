@@ -64,6 +64,7 @@ pub(super) fn command(command: &Command) -> storage::Command {
             Message::DeleteReservation(storage::ReservationKey { space, first, last })
         }
         Command::RetireNode { node, machine_id, silent_at } => retire(node, machine_id, *silent_at),
+        Command::ReleaseSubnets(node) => Message::ReleaseSubnets(view::node(node)),
         Command::AcceptNode { node, machine_id } => Message::AcceptNode(storage::AcceptNode {
             node: Some(view::node(node)),
             machine_id: machine_id.clone(),
@@ -196,6 +197,8 @@ fn declared(pool: &DeclaredPool) -> v1::PoolSpec {
     v1::PoolSpec {
         disabled: (!pool.keeps_disabled).then_some(pool.spec.disabled),
         placement: (!pool.keeps_placement).then(|| spec.placement.unwrap_or_default()),
+        selection: (!pool.keeps_selection).then(|| spec.selection.unwrap_or_default()),
+        moved_from: text(&pool.moved_from.map(|net| net.to_string())),
         ..spec
     }
 }

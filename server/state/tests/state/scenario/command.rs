@@ -10,10 +10,10 @@
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present
 //!   revision.
 //! - `retire NODE [machine=M]`, `accept NODE machine=M`: decisions of an operator. With
-//!   `silent-at=REVISION`, a controller retires.
+//!   `silent-at=REVISION`, a controller retires. `release-subnets NODE`: a controller frees empty subnets.
 //! - `pool-create NAME cidr= …`, `pool-update NAME …`, `pool-delete NAME`, with `first= last=
 //!   exclude= gateway= via=A,B (next hops of routes) route=DST allocate-gateway whole order= cool-down=
-//!   if-revision= disabled=BOOL`. An update keeps the settings that it does not name.
+//!   if-revision= disabled=BOOL moved-from=`. An update keeps the settings that it does not name.
 //!   `placement.rs` has the words for groups, limits and subnets, and the commands `label`, `subnets`
 //!   and `explain`.
 //! - `initialize ID recovering`, `restore ID [settings]`, `recover OLD NEW`: start a recovery. `report
@@ -118,6 +118,7 @@ impl Runner {
                 machine_id: words.text("machine").map(str::to_owned),
                 silent_at: revision(&words, "silent-at")?,
             }),
+            "release-subnets" => self.apply(Command::ReleaseSubnets(node(words.plain(0)?))),
             "accept" => self.apply(Command::AcceptNode {
                 node: node(words.plain(0)?),
                 machine_id: words.text("machine").ok_or("accept needs a machine")?.to_owned(),
@@ -356,7 +357,8 @@ impl Runner {
     fn pool_update(&self, words: &Words<'_>) -> Result<Command, String> {
         let stored = self.state.pool(&pool_key(words)?).map(|pool| pool.spec.clone());
         let (keeps_disabled, if_revision) = (words.text("disabled").is_none(), if_revision(words)?);
-        let pool = DeclaredPool { keeps_disabled, ..pool(words, stored)?.into() };
+        let moved_from = words.text("moved-from").map(network).transpose()?;
+        let pool = DeclaredPool { keeps_disabled, moved_from, ..pool(words, stored)?.into() };
         Ok(Command::UpdatePool { pool, if_revision })
     }
 
@@ -407,6 +409,8 @@ fn declare(line: &str) -> Result<Command, String> {
                 spec: pool(&words, None)?,
                 keeps_disabled: words.text("disabled").is_none(),
                 keeps_placement: words.has("old-client"),
+                keeps_selection: words.has("old-client") || words.has("client-0.3"),
+                moved_from: words.text("moved-from").map(network).transpose()?,
             }),
             "reserve" => declared.reservations.push(reserve(&words)?),
             other => return Err(other.to_owned()),
@@ -492,7 +496,7 @@ fn pool_key(words: &Words<'_>) -> Result<PoolKey, String> {
 fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String> {
     let bounds =
         ["space", "cidr", "first", "last", "exclude", "gateway", "allocate-gateway", "via"];
-    let others = ["route", "whole", "order", "cool-down", "if-revision", "disabled"];
+    let others = ["route", "whole", "order", "cool-down", "if-revision", "disabled", "moved-from"];
     words.only(&[&bounds[..], &others, &placement::WORDS].concat())?;
     let mut spec = match stored {
         Some(spec) => spec,

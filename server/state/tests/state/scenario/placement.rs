@@ -1,10 +1,12 @@
 //! Groups, limits and subnets in scenarios.
 //!
-//! - A pool takes `group=G nodes=C/N,N labels=K:V,K:V namespaces=C/NS,NS`. `per-node=PREFIX` makes it a
+//! - A pool takes `group=G nodes=C/N,N labels=K:V,K:V namespaces=C/NS,NS selector=K,K:V|V priority=`. `per-node=PREFIX` makes it a
 //!   parent, after which come `gateway-index=I`, `exclude-indexes=FIRST-LAST` and `declared-only`. In a
-//!   declaration, `old-client` leaves all of them unset.
+//!   declaration, `old-client` leaves all of them unset, and `client-0.3` the selector and the priority.
 //! - `label NODE [set=K:V,K:V] [remove=K] [replace] [forget]`.
 //! - `subnets`: which node has which subnet. `explain …`: like `allocate`, but prints what each pool offers.
+
+use std::collections::BTreeSet;
 
 use quorate_state::command::{Command, LabelChange};
 use quorate_state::placement::{Labels, PerNode, Placement};
@@ -16,7 +18,10 @@ use super::command::node;
 use super::show::{join, lines};
 use super::words::{Words, parse};
 
-pub(super) const WORDS: [&str; 9] = [
+pub(super) const WORDS: [&str; 12] = [
+    "selector",
+    "priority",
+    "client-0.3",
     "group",
     "nodes",
     "labels",
@@ -39,6 +44,11 @@ fn labels(text: &str) -> Labels {
         .collect()
 }
 
+fn label_with_values(text: &str) -> (String, BTreeSet<String>) {
+    let (key, values) = text.split_once(':').unwrap_or((text, ""));
+    (key.into(), values.split_terminator('|').map(Into::into).collect())
+}
+
 pub(super) fn set(placement: &mut Placement, name: &str, value: &str) -> Result<(), String> {
     let node = |text: &str| {
         let (cluster, name) = text.split_once('/').unwrap_or(("", text));
@@ -48,6 +58,10 @@ pub(super) fn set(placement: &mut Placement, name: &str, value: &str) -> Result<
         ("group", _) => placement.group = value.into(),
         ("nodes", _) => placement.nodes = items(value).map(node).collect(),
         ("labels", _) => placement.node_labels = labels(value),
+        ("selector", _) => placement.node_selector = items(value).map(label_with_values).collect(),
+        ("priority", _) => {
+            placement.priority = (value != "none").then(|| parse(value)).transpose()?
+        }
         ("namespaces", _) => placement.namespaces = items(value).map(Into::into).collect(),
         ("per-node", per_node) if value == "none" => *per_node = None,
         ("per-node", per_node) => {

@@ -48,6 +48,9 @@ fn done(done: &Done, changes: &Changes) -> String {
         Done::Pool(pool) => format!("pool {} of {}", pool.spec.key, pool.spec.cidr),
         Done::Labelled(None) => "labels unknown".to_owned(),
         Done::Labelled(Some(labels)) => format!("labels {labels:?}"),
+        Done::SubnetsReleased(all) => {
+            format!("subnets released: [{}]", join(all.iter().map(|it| &it.name)))
+        }
         Done::PoolDeleted => "pool deleted".to_owned(),
         Done::Reservation(r) => {
             let whom = r.spec.identity.as_deref().unwrap_or("nobody");

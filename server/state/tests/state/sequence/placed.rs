@@ -1,9 +1,10 @@
 //! Sequences with racks, tenants, changing labels and a subnet for each node.
 
-use proptest::collection::{SizeRange, vec};
+use ipnet::IpNet;
+use proptest::collection::{SizeRange, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
-use quorate_state::command::{Command, DeclaredPool, LabelChange, PoolSpec};
+use quorate_state::command::{Command, DeclaredPool, LabelChange, PoolSpec, ReservationSpec};
 use quorate_state::placement::{Labels, PerNode, Placement};
 use quorate_state::types::{NodeKey, Order, PoolKey, Route};
 use quorate_state::{State, VERSION};
@@ -32,13 +33,20 @@ pub(crate) enum Placing {
     /// Deletes a stored pool.
     Delete(usize),
     Label(u8, Option<LabelChange>),
+    /// Moves a stored pool to one of the networks, or back if it has moved.
+    Move(usize, u8),
+    /// A controller releases the subnets of a node.
+    Release(u8),
+    /// Reserves the addresses from one offset in the widest network to another.
+    Reserve(u8, u8, Option<&'static str>),
 }
 
 impl Placing {
     /// `None` if nothing is stored that it could be about.
     pub(super) fn command(&self, state: &State) -> Option<Command> {
         let all: Vec<_> = state.pools(None, None).map(|pool| &pool.spec).collect();
-        let spec = match self.clone() {
+        let is_newest = state.cluster().version == VERSION;
+        let mut spec = match self.clone() {
             Placing::Define(spec) => *spec,
             Placing::Limit(pool, placement) => {
                 PoolSpec { placement, ..(*pick(&all, pool)?).clone() }
@@ -60,7 +68,28 @@ impl Placing {
             Placing::Label(index, change) => {
                 return Some(Command::LabelNode { node: node(index), change });
             }
+            Placing::Move(pool, to) => {
+                return moved(state, pool, network(to)).filter(|_| is_newest);
+            }
+            Placing::Release(index) => {
+                return is_newest.then(|| Command::ReleaseSubnets(node(index)));
+            }
+            Placing::Reserve(first, more, identity) => {
+                let [first, last] = [first, first + more].map(|offset| address(network(4), offset));
+                let (space, identity) = (SPACES[0].into(), identity.map(Into::into));
+                return Some(Command::CreateReservation(ReservationSpec {
+                    space,
+                    first,
+                    last,
+                    identity,
+                    note: String::new(),
+                }));
+            }
         };
+        if !is_newest {
+            (spec.placement.node_selector, spec.placement.priority, spec.placement.former_name) =
+                Default::default();
+        }
         Some(match state.pool(&spec.key).filter(|old| old.spec.cidr == spec.cidr && !old.inline) {
             Some(_) => Command::UpdatePool { pool: DeclaredPool::from(spec), if_revision: None },
             None if matches!(self, Placing::Limit(..)) => {
@@ -71,10 +100,35 @@ impl Placing {
     }
 }
 
-/// Sequences of `length` steps in a cluster of the newest version. All other actions occur too.
+fn moved(state: &State, pool: usize, cidr: IpNet) -> Option<Command> {
+    let named = Vec::from_iter(state.pools_without_subnets(None, None).filter(|it| !it.inline));
+    let old = &pick(&named, pool)?.spec;
+    let remainder = named.iter().find(|it| {
+        it.spec.key.space == old.key.space && it.spec.placement.former_name == old.key.name
+    });
+    let mut spec = match remainder {
+        Some(earlier) => PoolSpec { key: old.key.clone(), disabled: false, ..earlier.spec.clone() },
+        None => PoolSpec {
+            cidr,
+            gateway: None,
+            first: None,
+            last: None,
+            exclude: Vec::new(),
+            ..old.clone()
+        },
+    };
+    spec.placement.former_name.clone_from(&old.placement.former_name);
+    let pool = DeclaredPool { moved_from: Some(old.cidr), ..spec.into() };
+    // A replica refuses a name that is another network.
+    (old.key.name != old.cidr.to_string())
+        .then_some(Command::UpdatePool { pool, if_revision: None })
+}
+
+/// Sequences of `length` steps in a cluster of the newest version. Some define their first pools before the upgrade to it. All
+/// other actions occur too.
 pub(crate) fn placed(length: impl Into<SizeRange>) -> impl Strategy<Value = Steps> {
     let define = || {
-        prop_oneof![3 => rack().boxed(), 2 => parent().boxed()]
+        prop_oneof![3 => rack().boxed(), 2 => parent().boxed(), 1 => parent_in_group().boxed()]
             .prop_map(|it| Placing::Define(it.into()))
             .boxed()
     };
@@ -89,17 +143,21 @@ pub(crate) fn placed(length: impl Into<SizeRange>) -> impl Strategy<Value = Step
         3 => subnet.prop_map(|(parent, position, node, has_name)| Placing::Subnet { parent, position, node, has_name }),
         2 => any::<usize>().prop_map(Placing::Delete),
         5 => label(),
+        3 => (any::<usize>(), prop_oneof![3 => 1..4_u8, 1 => 0..10_u8]).prop_map(|(pool, to)| Placing::Move(pool, to)),
+        3 => (0..2_u8).prop_map(Placing::Release),
+        3 => (0..24_u8, prop_oneof![3 => Just(0), 1 => 1..8_u8], option::of(Just("ns/web-0"))).prop_map(|(first, more, identity)| Placing::Reserve(first, more, identity)),
     ];
     let retire = (0..2_u8).prop_map(|node| Action::Retire { node, machine: None, lives: true });
     // Boxed, since builds without optimisation would overflow their stacks.
     let all = prop_oneof![
         30 => action().boxed(),
-        16 => placing.prop_map(Action::Place).boxed(),
+        22 => placing.prop_map(Action::Place).boxed(),
         20 => ask_by_name().prop_map(Action::Allocate).boxed(),
         3 => retire,
     ];
-    (start, vec(steps_of(all), length)).prop_map(|(start, steps)| {
-        Steps([vec![at_once(Action::Upgrade { version: VERSION })], start, steps].concat())
+    (3..=VERSION, start, vec(steps_of(all), length)).prop_map(|(first, start, steps)| {
+        let upgrade = |version| vec![at_once(Action::Upgrade { version })];
+        Steps([upgrade(first), start, upgrade(VERSION), steps].concat())
     })
 }
 
@@ -160,8 +218,7 @@ fn parent() -> impl Strategy<Value = PoolSpec> {
             let per_node = Some(PerNode { prefix, gateway_index, exclude, assign });
             let part = |(offset, bits): (u8, u8)| {
                 let cidr = network(net);
-                ipnet::IpNet::new_assert(address(cidr, offset), cidr.max_prefix_len() - bits)
-                    .trunc()
+                IpNet::new_assert(address(cidr, offset), cidr.max_prefix_len() - bits).trunc()
             };
             PoolSpec {
                 exclude: by_address.into_iter().map(part).collect(),
@@ -170,6 +227,20 @@ fn parent() -> impl Strategy<Value = PoolSpec> {
                 order: if is_sequential { Order::Sequential } else { Order::Lowest },
                 placement: Placement { per_node, ..limits },
                 ..named(2, net)
+            }
+        },
+    )
+}
+
+/// Two of them fit side by side.
+fn parent_in_group() -> impl Strategy<Value = PoolSpec> {
+    (0..2_u8, 30..32_u8, prop_oneof![3 => Just(Placement::default()), 1 => limits()]).prop_map(
+        |(half, prefix, limits)| {
+            let per_node =
+                Some(PerNode { prefix, gateway_index: Some(1), exclude: Vec::new(), assign: true });
+            PoolSpec {
+                placement: Placement { group: GROUP.into(), per_node, ..limits },
+                ..named(half.into(), half + 1)
             }
         },
     )
@@ -189,13 +260,25 @@ fn limits() -> BoxedStrategy<Placement> {
     let namespace = prop_oneof![Just("ns"), Just("c/ns"), Just("west/ns"), Just("other")];
     let namespaces =
         prop_oneof![3 => Just(Vec::new()), 1 => vec(namespace.prop_map(String::from), 1..3)];
-    (group, nodes, labels(), namespaces)
-        .prop_map(|(group, nodes, node_labels, namespaces)| Placement {
-            group: group.into(),
-            nodes,
-            node_labels,
-            namespaces,
-            per_node: None,
+    let values = btree_set((0..3_u8).prop_map(|it| it.to_string()), 0..3);
+    let selector = option::weighted(
+        0.25,
+        (prop_oneof![Just("rack"), Just("zone")].prop_map(String::from), values),
+    );
+    let former_name =
+        prop_oneof![24 => Just(""), 1 => Just(POOLS[0]), 1 => Just(POOLS[2]), 1 => Just(GROUP)];
+    (group, nodes, labels(), selector, namespaces, option::weighted(0.15, -1..2_i32), former_name)
+        .prop_map(|(group, nodes, node_labels, selector, namespaces, priority, former_name)| {
+            Placement {
+                group: group.into(),
+                nodes,
+                node_labels,
+                node_selector: selector.into_iter().collect(),
+                namespaces,
+                per_node: None,
+                priority,
+                former_name: former_name.into(),
+            }
         })
         .boxed()
 }

@@ -375,7 +375,12 @@ fn update(pool: &Pool, revision: RevisionPick, state: &State) -> Command {
 /// A definition without the fields that later releases have added.
 fn as_of_first_release(spec: PoolSpec) -> DeclaredPool {
     let spec = PoolSpec { disabled: false, placement: Placement::default(), ..spec };
-    DeclaredPool { spec, keeps_disabled: true, keeps_placement: true }
+    DeclaredPool {
+        keeps_disabled: true,
+        keeps_placement: true,
+        keeps_selection: true,
+        ..spec.into()
+    }
 }
 
 fn switch(index: usize, state: &State) -> Option<Command> {

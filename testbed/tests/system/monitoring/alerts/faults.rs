@@ -198,7 +198,7 @@ pub(crate) async fn the_agent_dies(quorate: &mut Installation) -> Result<()> {
 pub(crate) async fn kubernetes_deletes_the_node(quorate: &mut Installation) -> Result<()> {
     let nodes = vec![v1::DeletedNode { name: NODE.into(), ..Default::default() }];
     let request =
-        v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), nodes, rule: None, status: None };
+        v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), nodes, ..Default::default() };
     for _ in 0..2 {
         quorate.change_leader().await?;
         quorate.cluster.client().publish_deleted_nodes(request.clone(), PATIENCE).await?;

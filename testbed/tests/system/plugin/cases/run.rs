@@ -94,6 +94,8 @@ impl<'a> Run<'a> {
             let order = if pool.sequential { v1::Order::Sequential } else { v1::Order::Lowest };
             let dns = v1::Dns { nameservers: pool.nameservers.clone(), ..v1::Dns::default() };
             let spec = v1::PoolSpec {
+                selection: None,
+                moved_from: String::new(),
                 disabled: None,
                 placement: None,
                 space: self.names.fill(pool.space.as_deref().unwrap_or("{row}")),

@@ -119,6 +119,9 @@ fn message(method: &str, local: &TokenSigner) -> Vec<u8> {
         "RetireDeletedNode" => {
             v1::RetireDeletedNodeRequest { node, ..Default::default() }.encode_to_vec()
         }
+        "ReleaseSubnets" => {
+            v1::ReleaseSubnetsRequest { node, ..Default::default() }.encode_to_vec()
+        }
         "PublishDeletedNodes" => {
             let cluster = "local".into();
             v1::PublishDeletedNodesRequest { cluster, ..Default::default() }.encode_to_vec()

@@ -27,6 +27,8 @@ pub(crate) struct Layout<'a> {
     changes: BTreeMap<&'a PoolKey, Option<&'a PoolSpec>>,
     /// The new definitions that have a group, by that group.
     joining: BTreeMap<PoolKey, Vec<&'a PoolSpec>>,
+    /// For a pool that moves and for its remainder: the other one, whose stored record it takes over.
+    exchanged: BTreeMap<&'a PoolKey, &'a PoolKey>,
 }
 
 impl<'a> Layout<'a> {
@@ -34,12 +36,23 @@ impl<'a> Layout<'a> {
         state: &'a State,
         changes: impl IntoIterator<Item = (&'a PoolKey, Option<&'a PoolSpec>)>,
     ) -> Layout<'a> {
-        let mut layout =
-            Layout { state, changes: changes.into_iter().collect(), joining: BTreeMap::new() };
+        let mut layout = Layout {
+            state,
+            changes: changes.into_iter().collect(),
+            joining: BTreeMap::new(),
+            exchanged: BTreeMap::new(),
+        };
         for spec in layout.changes.values().flatten().filter(|it| !it.placement.group.is_empty()) {
             layout.joining.entry(spec.key.beside(&spec.placement.group)).or_default().push(spec);
         }
         layout
+    }
+
+    /// The same if these pools move, each with its remainder.
+    pub(crate) fn with_moves(mut self, moves: &'a [(PoolKey, PoolKey)]) -> Layout<'a> {
+        self.exchanged =
+            moves.iter().flat_map(|(one, other)| [(one, other), (other, one)]).collect();
+        self
     }
 
     /// Refuses the change if it breaks a rule.
@@ -81,6 +94,9 @@ impl<'a> Layout<'a> {
         let PoolSpec { key, placement, .. } = spec;
         if placement.group == key.name {
             return Err(invalid("group", &key.name, "is the pool's own name: choose another"));
+        }
+        if placement.former_name == key.name {
+            return Err(invalid("formerName", &key.name, "is the pool's own name: leave it out"));
         }
         if let Some(parent) = self.parent(spec) {
             self.check_subnet(spec, parent)?;

@@ -129,18 +129,20 @@ impl<'a> Layout<'a> {
     }
 
     fn overlapped_before(&self, limited: &PoolSpec, open: &PoolSpec) -> bool {
+        let [open_key, limited_key] =
+            [&open.key, &limited.key].map(|key| self.exchanged.get(key).copied().unwrap_or(key));
         let old =
-            self.state.pools.get(&open.key).filter(|old| !old.pool.spec.placement.is_limited());
+            self.state.pools.get(open_key).filter(|old| !old.pool.spec.placement.is_limited());
         let has_place = |spec| Division::of(spec).map(|parent| parent.has_place_for(open.cidr));
         let was_alike = self
             .state
-            .pool(&limited.key)
+            .pool(limited_key)
             .is_some_and(|old| has_place(&old.spec) == has_place(limited));
         let is_closed = |part: &Span| {
             let index = self.state.family_index(&open.key.space, part.family);
             let mut closed =
                 index.into_iter().flat_map(|index| index.closed.within(part.first, part.last));
-            closed.any(|(.., pool)| pool == limited.key.name)
+            closed.any(|(.., pool)| pool == limited_key.name)
         };
         was_alike && old.is_some_and(|old| old.parts().iter().any(is_closed))
     }

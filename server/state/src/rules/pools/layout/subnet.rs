@@ -5,12 +5,19 @@ use std::net::IpAddr;
 use crate::index::division::Division;
 use crate::model::command::PoolSpec;
 use crate::model::outcome::Refusal;
+use crate::model::placement::Placement;
 use crate::model::record::{Allocation, Assigned};
+use crate::model::version::Rule;
 use crate::rules::pools::layout::{Layout, invalid};
 
 impl<'a> Layout<'a> {
     pub(super) fn check_parent(&self, parent: Division<'a>) -> Result<(), Refusal> {
         parent.check()?;
+        if parent.needs_own_gateways() && !self.state.follows(Rule::AllowsOwnGateways) {
+            let problem = "leaves no address for pods beside the gatewayIndex and perNode.exclude. If each subnet has a \
+                           gateway of its own, run `quoratectl cluster upgrade` first";
+            return Err(invalid("perNode.prefix", &parent.per_node.prefix, problem));
+        }
         let key = &parent.spec.key;
         let old = self.state.pool(key).and_then(|old| Division::of(&old.spec));
         let Some(member) = self.staying_in(key).next() else { return Ok(()) };
@@ -48,6 +55,11 @@ impl<'a> Layout<'a> {
     ) -> Result<(), Refusal> {
         let PoolSpec { key, cidr, placement, .. } = spec;
         let PoolSpec { key: of, cidr: around, .. } = parent.spec;
+        if placement.per_node.is_some() {
+            let problem = "is a parent, so this pool would be its subnet and cannot have perNode. For two parents, give \
+                           both a group with another name";
+            return Err(invalid("group", &of.name, problem));
+        }
         if !parent.has_room_for(*cidr) {
             let prefix = parent.per_node.prefix;
             let problem =
@@ -62,8 +74,10 @@ impl<'a> Layout<'a> {
             return Err(invalid("name", &key.name, &problem));
         }
         let for_parent = [
-            ("perNode", placement.per_node.is_some()),
             ("nodeLabels", !placement.node_labels.is_empty()),
+            ("nodeSelector", !placement.node_selector.is_empty()),
+            ("priority", placement.priority.is_some()),
+            ("formerName", !placement.former_name.is_empty()),
             ("namespaces", !placement.namespaces.is_empty()),
             ("coolDown", spec.cool_down_ms != 0),
         ];
@@ -79,11 +93,32 @@ impl<'a> Layout<'a> {
                 format!("is excluded from pool {}: remove it from `exclude` there", of.name);
             return Err(invalid("cidr", cidr, &problem));
         }
+        if spec.gateway.is_some()
+            && spec.gateway == parent.gateway_of(*cidr)
+            && parent.needs_own_gateways()
+        {
+            let problem = format!(
+                "has no address for pods beside the gatewayIndex and perNode.exclude of pool {}: give it its own gateway",
+                of.name
+            );
+            return Err(invalid("cidr", cidr, &problem));
+        }
+        self.check_node_of(spec, parent)
+    }
+
+    /// Refuses another node for a subnet while pods of others use that.
+    fn check_node_of(&self, spec: &PoolSpec, parent: Division<'_>) -> Result<(), Refusal> {
+        let (PoolSpec { key, cidr, placement, .. }, of) = (spec, &parent.spec.key);
+        // Its parent may have moved, and left it to the pool with the old network.
+        let keeps_node = |old: &Placement| {
+            old.nodes == placement.nodes
+                && (old.group == placement.group || self.state.follows(Rule::MovesPools))
+        };
         if self
             .state
             .pools
             .get(key)
-            .is_some_and(|old| old.is_subnet && old.pool.spec.placement == *placement)
+            .is_some_and(|old| old.is_subnet && keeps_node(&old.pool.spec.placement))
         {
             return Ok(());
         }
@@ -169,7 +204,12 @@ impl Division<'_> {
             return Err(invalid("perNode.exclude", &format!("{first}-{last}"), &problem));
         }
         if self.indexes().is_empty() {
-            let problem = "leaves no address for pods beside the gateway and perNode.exclude: use a shorter one, or exclude less";
+            let problem = "leaves no address for pods beside perNode.exclude: use a shorter one, or exclude less";
+            return Err(invalid("perNode.prefix", &prefix, problem));
+        }
+        if self.per_node.assign && self.needs_own_gateways() {
+            let problem = "leaves no address for pods beside the gatewayIndex and perNode.exclude: use a shorter one, or \
+                           exclude less. If you declare each subnet with a gateway of its own, set perNode.assign to false";
             return Err(invalid("perNode.prefix", &prefix, problem));
         }
         Ok(())

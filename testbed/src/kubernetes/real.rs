@@ -4,19 +4,21 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::cluster::PATIENCE;
+use crate::process::{Process, output_of};
+use crate::wait::until;
+use crate::{http, ports};
 use anyhow::{Result, ensure};
-use quorate_testbed::cluster::PATIENCE;
-use quorate_testbed::process::{Process, output_of};
-use quorate_testbed::wait::until;
-use quorate_testbed::{http, ports};
 use serde_json::{Value, json};
 
 /// Each user's token is its name here.
 const USERS: &str = "admin,admin,1,system:masters\n\
                      controller,system:serviceaccount:quorate:quorate-controller,2\n";
 
-pub(super) struct ApiServer {
-    pub(super) process: Process,
+/// It ends when it is dropped.
+pub struct ApiServer {
+    /// The process of `kube-apiserver`.
+    pub process: Process,
     _others: [Process; 2],
     /// The address of `kubectl proxy`, which is much cheaper to ask than `kubectl`.
     proxy: String,
@@ -24,9 +26,11 @@ pub(super) struct ApiServer {
 }
 
 impl ApiServer {
-    pub(super) async fn start() -> Result<ApiServer> {
+    /// Starts it, and waits until it has the CRDs.
+    pub async fn start() -> Result<ApiServer> {
         let folder = tempfile::tempdir()?;
-        let [store, peers, api, proxy] = [(); 4].map(|()| ports::reserve().unwrap());
+        let (store, peers, api, proxy) =
+            (ports::reserve()?, ports::reserve()?, ports::reserve()?, ports::reserve()?);
         let key = rcgen::KeyPair::generate()?;
         let files =
             [("users", USERS.into()), ("key", key.serialize_pem()), ("pub", key.public_key_pem())];
@@ -73,32 +77,35 @@ impl ApiServer {
     }
 
     async fn install(&self) -> Result<()> {
-        let arguments = "template ../deploy/chart -n quorate --set controller.enabled=true -s templates/controller.yaml";
-        let manifests = output_of(Command::new("helm").args(arguments.split(' ')))?;
+        let arguments =
+            "template -n quorate --set controller.enabled=true -s templates/controller.yaml";
+        let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/chart");
+        let manifests = output_of(Command::new("helm").args(arguments.split(' ')).arg(chart))?;
         self.send("POST", "/api/v1/namespaces", &json!({"metadata": {"name": "quorate"}})).await?;
         self.apply(&manifests)?;
         self.kubectl("wait --for condition=Established crd --all").map(drop)
     }
 
     /// The kubeconfig of `admin` or `controller`.
-    pub(super) fn kubeconfig(&self, user: &str) -> PathBuf {
+    pub fn kubeconfig(&self, user: &str) -> PathBuf {
         self.folder.path().join(user)
     }
 
     /// Runs `kubectl` with arguments that are separated by blanks.
-    pub(super) fn kubectl(&self, line: &str) -> Result<String> {
+    pub fn kubectl(&self, line: &str) -> Result<String> {
         let mut command = Command::new("kubectl");
         command.arg("--kubeconfig=admin").args(line.split(' '));
         output_of(command.current_dir(self.folder.path()).env("HOME", self.folder.path()))
     }
 
-    pub(super) fn apply(&self, manifests: &str) -> Result<String> {
+    /// Runs `kubectl apply`.
+    pub fn apply(&self, manifests: &str) -> Result<String> {
         fs::write(self.folder.path().join("applied.yaml"), manifests)?;
         self.kubectl("apply -f applied.yaml")
     }
 
     /// Returns the answer, or null if it is not JSON. `PATCH` is a merge patch.
-    pub(super) async fn send(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
+    pub async fn send(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
         let kind = if method == "PATCH" { "merge-patch+json" } else { "json" };
         let body = if body.is_null() { String::new() } else { body.to_string() };
         // With version 1.0, no answer comes in chunks.
