@@ -60,7 +60,9 @@ impl Stage {
     /// # Errors
     /// It does not start.
     pub(crate) async fn start(images: Images, tls: bool) -> Result<Stage> {
-        let config = Config { tls, ..Config::as_deployed() };
+        // A controller need not wait for five minutes.
+        let config =
+            Config { tls, arguments: vec!["--min-silence-s=3".into()], ..Config::as_deployed() };
         let cluster = Cluster::start(config).await?;
         Ok(Stage { nodes: Vec::new(), cluster, tls, images, tally: Tally::default() })
     }

@@ -3,6 +3,7 @@
 mod agent;
 mod certificates;
 mod chained;
+mod changing;
 mod claims;
 mod deadline;
 mod deployed;
@@ -67,6 +68,10 @@ scenarios! {
         "pods on two bridges and a macvlan network at once";
     "two-racks" => racks::two_racks():
         "one definition for two racks behind a router: pods reach each other by the gateways of their pools";
+    "autoscaler" => changing::autoscaler():
+        "a parent with four subnets serves twenty nodes that come and go, with the controller's defaults";
+    "pool-moved" => changing::pool_moved():
+        "a pool moves to another network while pods come and go, and its definition stays as it is";
     "stateful-set" => identities::stateful_set(), quick:
         "db-0 is made again ten times on two nodes, and has its address each time";
     "migration" => identities::migration(), quick:
