@@ -116,6 +116,8 @@ pub(super) struct RunHistory {
     pub newest: Revision,
     /// When faults ended.
     pub faults_over: Option<Moment>,
+    /// When a node has lost its state folder.
+    pub state_folder_lost: Option<Moment>,
     pub settled: Option<Moment>,
     /// The last state of each replica.
     pub holdings: BTreeMap<String, (Moment, ReplicaState)>,
@@ -185,9 +187,7 @@ impl RunHistory {
             RunEvent::Replica { name, change: ReplicaChange::Started } => {
                 self.replicas.insert(name.clone());
             }
-            RunEvent::Fault { kind: "link-duplicating", stage: FaultStage::Began, .. } => {
-                self.duplicated = true;
-            }
+            RunEvent::Fault { kind, stage: FaultStage::Began, .. } => self.fault_begins(kind),
             // The judge calls `end_of_cluster` instead.
             RunEvent::AllDisksLost => {}
             RunEvent::FaultsOver => self.faults_over = Some(event.at),
@@ -221,6 +221,14 @@ impl RunHistory {
         // The range was given back.
         let running = &self.range.running;
         self.guests.forget(|pod| running.get(pod).is_some_and(|one| one.known.is_none()));
+    }
+
+    fn fault_begins(&mut self, kind: &str) {
+        match kind {
+            "link-duplicating" => self.duplicated = true,
+            "node-state-lost" => self.state_folder_lost = Some(self.now),
+            _ => {}
+        }
     }
 
     fn vm_of(&self, pod: &Attachment) -> Option<String> {

@@ -39,6 +39,10 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     if reason == "SUPERSEDED" && history.rivals_of(attachment).any(is_released) {
         return Vec::new();
     }
+    // Without its own file, the plugin cannot know that no DEL has ended the ADD, so it does not try it in a new epoch.
+    if history.state_folder_lost.is_some_and(|at| at >= call.began) {
+        return Vec::new();
+    }
     let message = format!(
         "the ADD of {} was refused as too old ({reason}), but nothing newer was sent for it",
         name(attachment)

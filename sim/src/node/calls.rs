@@ -130,6 +130,25 @@ impl Connection {
         if self.node().0.role == Role::Scripted {
             return OpenCall(None);
         }
+        self.show_to_judges(action)
+    }
+
+    /// A copy of a worker starts no pod. So its aborts are from the spool of that worker, and the judges must see them.
+    fn begin_abort(&self, request: &v1::AbortRequest) -> OpenCall {
+        let (attachment, spooled) =
+            (attachment(&request.attachment), self.is_spooled(request.stamp));
+        let author = match self.node().0.role {
+            Role::Scripted => {
+                self.node().cluster().nodes().into_iter().find(|it| it.name() == self.node().name())
+            }
+            Role::Worker | Role::Spare => Some(self.node().clone()),
+        };
+        let Some(author) = author else { return OpenCall(None) };
+        let stamp = author.ordered(request.stamp, &request.boot_id, &attachment);
+        self.show_to_judges(Action::Abort { attachment, stamp, spooled })
+    }
+
+    fn show_to_judges(&self, action: Action) -> OpenCall {
         // An agent can hang, so only the plugin has a deadline.
         let started = self.process.plugin.as_ref().and_then(|run| run.started.get());
         let within =
@@ -300,10 +319,7 @@ impl Replicas for Connection {
 
     fn abort(&self, request: v1::AbortRequest, budget: Duration) -> Reply<'_, v1::AbortResponse> {
         Box::pin(async move {
-            let (attachment, spooled) =
-                (attachment(&request.attachment), self.is_spooled(request.stamp));
-            let stamp = self.node().ordered(request.stamp, &request.boot_id, &attachment);
-            let call = self.begin(Action::Abort { attachment, stamp, spooled });
+            let call = self.begin_abort(&request);
             let answer = send!(self.abort(pinned request, budget));
             call.end(answer.as_ref().map_or_else(failed, |it| released(&it.released, &it.header)));
             answer

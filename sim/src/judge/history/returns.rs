@@ -70,7 +70,11 @@ impl RunHistory {
         let of_dead = self.adds.keys().filter(|pod| self.dead.contains(&pod.node));
         let podless = self.adds.keys().filter(|it| self.is_claim_without_pod(it));
         let of_claims = podless.flat_map(|claim| self.saved_addresses_of(claim));
-        of_dead.flat_map(|pod| self.addresses_given_to(pod)).chain(of_claims).collect()
+        let owned = |pod| {
+            let for_guest = self.kept.get(pod).into_iter().flatten().copied();
+            self.addresses_given_to(pod).into_iter().chain(for_guest)
+        };
+        of_dead.flat_map(owned).chain(of_claims).collect()
     }
 
     /// What the backup or the old volumes may have for this owner.
