@@ -452,7 +452,7 @@ spec:
                 description: Give each node a subnet of this pool.
                 properties:
                   assign:
-                    description: Give a node the lowest free subnet with its first pod, which is the default. If false, each subnet must be declared.
+                    description: Give a node a free subnet with its first pod, which is the default. If false, each subnet must be declared.
                     type: boolean
                   exclude:
                     description: Positions that no subnet assigns, such as 2 or 2-5.

@@ -22,7 +22,7 @@ pub(super) struct PerNodeEntry {
     gateway_index: Given<Index>,
     /// Positions that no subnet assigns, such as 2 or 2-5.
     exclude: Several<v1::IndexRange>,
-    /// Give a node the lowest free subnet with its first pod, which is the default. If false, each subnet must be declared.
+    /// Give a node a free subnet with its first pod, which is the default. If false, each subnet must be declared.
     assign: Given<bool>,
 }
 

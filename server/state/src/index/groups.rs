@@ -128,7 +128,7 @@ impl Group {
         from.take_while(move |(other, _)| *other == hash).map(|(_, name)| name.as_str())
     }
 
-    /// The highest priority of the pools that depend on labels and name no node; `None` if there is no such pool.
+    /// The highest priority of the pools that choose their nodes by labels only, if the group has any.
     pub(crate) fn highest_priority_by_labels(&self) -> Option<i32> {
         self.labelled_priorities.keys().next_back().copied()
     }
