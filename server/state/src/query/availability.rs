@@ -32,7 +32,8 @@ impl State {
     ///
     /// The slots count as one request of a pod without reservations. Example: if two slots use a
     /// pool with one free address, the second slot is full. A slot is never full if that depends on
-    /// the pod's namespace, or on a `node` that is not given.
+    /// the pod's namespace, or on a `node` that is not given. If the node has no subnet yet, the answer
+    /// is about the one that it would have got at the time of the last command.
     pub fn full(
         &self,
         node: Option<&NodeKey>,

@@ -13,7 +13,7 @@ use crate::index::stored::Write;
 use crate::model::command::{PoolSpec, ReportedAddress};
 use crate::model::number::Span;
 use crate::model::placement::Placement;
-use crate::model::record::Pool;
+use crate::model::record::{Assigned, Pool};
 use crate::model::types::PoolKey;
 use crate::model::version::Rule;
 use crate::rules::allocate::choice::Choice;
@@ -152,8 +152,11 @@ impl Apply<'_> {
             return;
         }
         let name = old.stands_for.as_deref().unwrap_or(&placement.group);
+        // After a move back, addresses in the new network have this name too, and keep it.
+        let is_affected =
+            |held: &&mut Assigned| held.pool == *key && cidr.contains(&held.address.addr());
         for mut owner in self.state.given_by(&old.spec) {
-            for held in owner.addresses.iter_mut().filter(|held| held.pool == *key) {
+            for held in owner.addresses.iter_mut().filter(is_affected) {
                 let reported = ReportedAddress { space: key.space.clone(), address: held.address };
                 if let Some(choice) = self.pool_of_reported(&reported, name) {
                     held.pool.clone_from(&self.pool_of(&choice).spec.key);

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use quorate_state::command::{Command, PoolChoice, Slot};
+use quorate_state::command::{Command, PoolChoice, PoolSpec, Slot};
 use quorate_state::record::Key;
 use quorate_state::{Record, State};
 
@@ -43,8 +43,9 @@ fn slot_holds(slot: &Slot, space: &str, state: &State, address: std::net::IpAddr
     slot.choices.iter().any(|choice| match choice {
         PoolChoice::Inline(range) => range.cidr.contains(&address),
         PoolChoice::Named(name) => state.pools(Some(space), None).any(|pool| {
-            [&pool.spec.key.name, &pool.spec.placement.group].contains(&name)
-                && pool.spec.cidr.contains(&address)
+            let PoolSpec { key, cidr, placement, .. } = &pool.spec;
+            [&key.name, &placement.group, &placement.former_name].contains(&name)
+                && cidr.contains(&address)
         }),
     })
 }

@@ -53,6 +53,15 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation, version
     }
 }
 
+/// An allocation without what this command may change in it: a move gives its pool another name.
+fn comparable(command: &Command, allocation: &Allocation) -> Allocation {
+    let mut allocation = allocation.clone();
+    if matches!(command, Command::UpdatePool { pool, .. } if pool.moved_from.is_some()) {
+        allocation.addresses.iter_mut().for_each(|held| held.pool.name.clear());
+    }
+    allocation
+}
+
 fn far_future(state: &State) -> State {
     let mut state = state.clone();
     for years in 1..=3_u64 {
@@ -80,6 +89,7 @@ proptest! {
             for (key, held) in allocations(scene.before) {
                 match scene.after.allocation(&key) {
                     Some(still) => {
+                        let [still, held] = [&still, &held].map(|it| comparable(scene.command, it));
                         assert!(still.addresses.starts_with(&held.addresses), "{key}");
                         assert_eq!(own(&still), own(&held), "{key}");
                     }

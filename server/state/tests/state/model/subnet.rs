@@ -292,7 +292,8 @@ impl Model {
         if self.pools.get(&open.key).is_some_and(was_closed) {
             return Ok(());
         }
-        let is_of_range = open.key.name == open.cidr.to_string() && open.placement.group.is_empty();
+        let is_of_range =
+            open.key.name == open.cidr.to_string() && open.placement == Placement::default();
         if is_of_range && !is_parent && open.cidr == limited.cidr {
             return Ok(());
         }
