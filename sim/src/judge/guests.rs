@@ -26,7 +26,7 @@ pub(super) struct Guests {
     running: BTreeMap<String, Guest>,
     /// The machines that have ever had an address.
     users: BTreeMap<IpAddr, BTreeSet<String>>,
-    /// The addresses that the first launcher pod of each machine got from Quorate, and that its guest uses.
+    /// The addresses that the first launcher pod of each machine got from Quorate, if the cluster can know that its guest uses them.
     first: BTreeMap<String, BTreeSet<IpAddr>>,
     /// The addresses that whereabouts has given to a machine.
     foreign: BTreeSet<IpAddr>,
@@ -51,9 +51,9 @@ impl Guests {
     }
 
     /// Before [`Guests::launcher_starts`] for a new pod: notes its addresses if its machine has had none.
-    pub(super) fn note_if_first(&mut self, vm: &str, has: &BTreeSet<IpAddr>) {
+    pub(super) fn note_if_first(&mut self, vm: &str, has: BTreeSet<IpAddr>) {
         if self.running.get(vm).is_none_or(|guest| guest.had.is_empty()) {
-            self.first.insert(vm.to_owned(), has.clone());
+            self.first.insert(vm.to_owned(), has);
         }
     }
 
@@ -233,7 +233,7 @@ mod tests {
             let mut guests = Guests::default();
             guests.report_may_take([address].into(), 10);
             if !is_spare {
-                guests.note_if_first("vm", &[address].into());
+                guests.note_if_first("vm", [address].into());
             }
             guests.launcher_is_found(("vm", &pod), Some(address), assigned);
             guests.addresses().any(|had| had.address == address)

@@ -19,7 +19,10 @@ impl RunHistory {
             let began = self.adds_of(pod).map(|call| call.began).min().unwrap_or_default();
             let kept = (!self.is_whole_since(began))
                 .then(|| self.kept.get(pod).cloned().unwrap_or_default());
-            self.guests.note_if_first(vm, addresses);
+            // After a restart with a lost DEL, the cluster takes an earlier address for the guest's, and these for spare ones.
+            let keeps_earlier = self.kept.get(pod).is_some_and(|kept| !kept.is_empty());
+            let of_guest = if keeps_earlier { BTreeSet::new() } else { addresses.clone() };
+            self.guests.note_if_first(vm, of_guest);
             self.guests.launcher_starts((vm, pod), addresses, (began, at), kept.as_ref());
             if self.rivals_of(pod).next().is_some() {
                 let answered = addresses | &self.kept.get(pod).cloned().unwrap_or_default();
