@@ -267,10 +267,21 @@ impl Cluster {
                 false => self.retire(&node).await?,
             }
         }
-        // The agents report their pods under the new names. An earlier retirement of an old name may be lost.
+        Ok(())
+    }
+
+    /// Retires the old names of renamed nodes that are not in `retired` yet. A recovery waits for them, and an earlier retirement
+    /// may be lost.
+    async fn retire_old_names(&self, retired: &mut BTreeSet<String>) -> Result<(), GaveUp> {
         for node in self.nodes() {
-            if let Some(name) = node.name().strip_suffix(RENAMED) {
-                self.retire(name).await?;
+            let Some(old) = node.name().strip_suffix(RENAMED).map(str::to_owned) else { continue };
+            // Only a recovery records a claim without a sandbox under the new name. Without one, the operator waits for the pods to end.
+            let is_due = self.leader_state().is_some_and(|state| state.is_recovering)
+                || !node.earlier_names().contains(&old)
+                || self.plan().meets_limits;
+            if is_due && !retired.contains(&old) {
+                self.retire(&old).await?;
+                retired.insert(old);
             }
         }
         Ok(())
@@ -320,9 +331,11 @@ impl Cluster {
         let mut with_north = matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. }));
         let mut loses_leader = self.plan().racks.is_some_and(|racks| racks.loses_leader)
             || self.plan().retires_late && world::rng(|rng| rng.random());
+        let mut retired = BTreeSet::new();
         for at in 0..TRIES {
             self.admit_waiting().await;
             self.record_leader();
+            self.retire_old_names(&mut retired).await?;
             let nodes = [nodes.clone(), self.skip_other_clusters(with_north).await].concat();
             let must_fail = !with_north && self.awaits_north();
             let request = timed(v1::FinishRecoveryRequest { nodes }, PATIENCE);
