@@ -32,8 +32,7 @@ impl State {
     ///
     /// The slots count as one request of a pod without reservations. Example: if two slots use a
     /// pool with one free address, the second slot is full. A slot is never full if that depends on
-    /// the pod's namespace, or on a `node` that is not given. If the node has no subnet yet, the answer
-    /// is about the one that it would have got at the time of the last command.
+    /// the pod's namespace, or on a `node` that is not given.
     pub fn full(
         &self,
         node: Option<&NodeKey>,
@@ -43,12 +42,14 @@ impl State {
     ) -> Vec<Full> {
         let mut request = Allocate { space: space.to_owned(), ..Allocate::default() };
         request.attachment.node = node.cloned().unwrap_or_default();
-        let named: Vec<_> = slots.iter().map(|slot| self.resolve_slot(&request, slot)).collect();
+        let now = self.clock().max(now);
+        let named: Vec<_> =
+            slots.iter().map(|slot| self.resolve_slot(&request, slot, now)).collect();
         let both: Vec<Vec<Choice>> = named.iter().flatten().cloned().collect();
         let checked = |choices: Result<_, _>| self.without_conflicts(space, choices?, &both);
         let resolved: Vec<_> = named.into_iter().map(checked).collect();
         let known: Vec<Vec<Choice>> = resolved.iter().flatten().cloned().collect();
-        let mut search = Search::new(self, &request, &known, self.clock().max(now));
+        let mut search = Search::new(self, &request, &known, now);
         let mut full = Vec::new();
         for (slot, choices) in resolved.iter().enumerate() {
             match choices {
@@ -96,11 +97,17 @@ impl State {
     }
 
     /// The choices of a slot. If some are invalid, their pools; if none fits, those of all.
-    fn resolve_slot(&self, request: &Allocate, slot: &Slot) -> Result<Vec<Choice>, Vec<PoolKey>> {
+    fn resolve_slot(
+        &self,
+        request: &Allocate,
+        slot: &Slot,
+        now: ClusterTime,
+    ) -> Result<Vec<Choice>, Vec<PoolKey>> {
         let (space, mut offers) = (request.space_of(slot), Vec::new());
         let of = |choice| asked(space, choice);
-        let is_bad =
-            |choice: &&PoolChoice| self.add_offers(&mut offers, space, choice, request).is_err();
+        let is_bad = |choice: &&PoolChoice| {
+            self.add_offers(&mut offers, space, choice, request, now).is_err()
+        };
         let bad: Vec<_> = self.present_choices(request, slot).filter(is_bad).map(of).collect();
         match usable(offers) {
             _ if !bad.is_empty() => Err(bad),

@@ -73,11 +73,12 @@ pub struct Holders {
 impl State {
     /// The addresses that a pod would get which has none yet.
     pub fn would_get(&self, request: &Allocate, now: ClusterTime) -> Result<Vec<IpAddr>, Refusal> {
-        let slots = resolve(self, request)?;
+        let now = self.clock().max(now);
+        let slots = resolve(self, request, now)?;
         let fits = fit::check(self, request, &slots);
         let picks = match of_other_launcher(self, request, &slots) {
             Some(shared) => shared,
-            None => pick_new(self, request, &slots, fits, self.clock().max(now))?,
+            None => pick_new(self, request, &slots, fits, now)?,
         };
         Ok(picks.iter().map(|pick| pick.address).collect())
     }
@@ -102,7 +103,8 @@ impl State {
     pub fn trials(&self, request: &Allocate, now: ClusterTime) -> Vec<Trial> {
         let offers_of = |slot: &Slot, wanted: &PoolChoice| {
             let mut offers = Vec::new();
-            self.add_offers(&mut offers, request.space_of(slot), wanted, request).map(|()| offers)
+            self.add_offers(&mut offers, request.space_of(slot), wanted, request, now)
+                .map(|()| offers)
         };
         let valid = |slot: &Slot| {
             usable(slot.choices.iter().flat_map(|it| offers_of(slot, it)).flatten().collect())

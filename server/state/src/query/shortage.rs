@@ -221,7 +221,7 @@ impl State {
         slot: usize,
         is_silent: impl Fn(&NodeKey) -> bool,
     ) -> Option<Shortage> {
-        let slots = resolve(self, request).ok()?;
+        let slots = resolve(self, request, self.clock()).ok()?;
         let (disabled, enabled): (Vec<_>, Vec<_>) =
             slots.get(slot)?.iter().cloned().partition(|choice| choice.disabled);
         let is_needed = |choice: &Choice| {

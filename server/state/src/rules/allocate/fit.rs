@@ -14,7 +14,7 @@ use crate::model::number::Span;
 use crate::model::outcome::{Refusal, Unfit};
 use crate::model::placement::{Asker, Misfit, Placement};
 use crate::model::record::{Allocation, Assigned, Pool};
-use crate::model::types::{NodeKey, PoolKey, Route};
+use crate::model::types::{ClusterTime, NodeKey, PoolKey, Route};
 use crate::model::version::Rule;
 use crate::rules::allocate::choice::{Choice, asked, inline};
 use crate::rules::allocate::order::Precedence;
@@ -32,8 +32,12 @@ impl Allocate {
 }
 
 /// Looks up the choices of each slot. Those of a slot are empty if no pool fits.
-pub(crate) fn resolve(state: &State, request: &Allocate) -> Result<Vec<Vec<Choice>>, Refusal> {
-    let of_slot = |slot| Ok(usable(state.offers_of_slot(request, slot)?));
+pub(crate) fn resolve(
+    state: &State,
+    request: &Allocate,
+    now: ClusterTime,
+) -> Result<Vec<Vec<Choice>>, Refusal> {
+    let of_slot = |slot| Ok(usable(state.offers_of_slot(request, slot, now)?));
     request.slots.iter().map(of_slot).collect()
 }
 
@@ -79,7 +83,7 @@ pub(crate) fn check(
 ) -> Result<(), Refusal> {
     for (position, slot) in request.slots.iter().enumerate() {
         if slots.get(position).is_some_and(Vec::is_empty) {
-            let mut offers = state.offers_of_slot(request, slot)?;
+            let mut offers = state.offers_of_slot(request, slot, state.clock())?;
             // Labels may still come, and the other reasons do not go away by themselves.
             offers.sort_by_key(|offer| !waits_for_labels(offer));
             if let Some((pool, why)) = offers.into_iter().find_map(Result::err) {
@@ -108,10 +112,11 @@ impl State {
         &self,
         request: &Allocate,
         slot: &Slot,
+        now: ClusterTime,
     ) -> Result<Vec<Offer>, Refusal> {
         let mut offers = Vec::with_capacity(slot.choices.len());
         for choice in self.present_choices(request, slot) {
-            self.add_offers(&mut offers, request.space_of(slot), choice, request)?;
+            self.add_offers(&mut offers, request.space_of(slot), choice, request, now)?;
         }
         Ok(offers)
     }
@@ -132,13 +137,14 @@ impl State {
         slot.choices.iter().filter(move |choice| !skips || is_present(choice))
     }
 
-    /// Adds what one name or range stands for: at least one offer.
+    /// Adds what one name or range stands for: at least one offer. A new subnet depends on what cools down at `now`.
     pub(crate) fn add_offers(
         &self,
         offers: &mut Vec<Offer>,
         space: &str,
         choice: &PoolChoice,
         request: &Allocate,
+        now: ClusterTime,
     ) -> Result<(), Refusal> {
         if let PoolChoice::Inline(range) = choice {
             offers.push(self.offer_for_range(space, range, request.asker())?);
@@ -147,24 +153,26 @@ impl State {
         let key = asked(space, choice);
         match (self.pools.get(&key), self.group(&key)) {
             (Some(entry), _) => {
-                offers.push(self.offer(entry, request));
+                offers.push(self.offer(entry, request, now));
                 // A VM that migrates needs the address that it has from before a move.
                 if offers.last().is_some_and(Result::is_ok) {
                     offers.extend(
                         self.moved_from(&key)
-                            .map(|old| self.offer(old, request))
+                            .map(|old| self.offer(old, request, now))
                             .filter(Result::is_ok),
                     );
                 }
             }
-            (None, Some(group)) => offers.append(&mut self.offers_of_group(key, group, request)),
+            (None, Some(group)) => {
+                offers.append(&mut self.offers_of_group(key, group, request, now))
+            }
             (None, None) => return Err(Refusal::PoolNotFound(key)),
         }
         Ok(())
     }
 
     /// A pool, or for a parent the subnet of the node.
-    fn offer(&self, entry: &PoolEntry, request: &Allocate) -> Offer {
+    fn offer(&self, entry: &PoolEntry, request: &Allocate, now: ClusterTime) -> Offer {
         let asker = request.asker();
         let PoolSpec { key, placement, .. } = &entry.pool.spec;
         let misfit = |why| (key.clone(), why);
@@ -176,7 +184,7 @@ impl State {
         if !per_node.assign {
             return Err(misfit(Misfit::NoSubnetDeclared));
         }
-        let Some(new) = self.next_subnet(entry, request) else {
+        let Some(new) = self.next_subnet(entry, request, now) else {
             let assigned = self.group(key).map_or(0, |subnets| subnets.members.len());
             let are_all_assigned = entry.subnet_capacity() <= assigned as u128;
             return Err(misfit(if are_all_assigned {
@@ -204,7 +212,13 @@ impl State {
     }
 
     /// The pools of a group that fit, in their order.
-    fn offers_of_group(&self, key: PoolKey, group: &Group, request: &Allocate) -> Vec<Offer> {
+    fn offers_of_group(
+        &self,
+        key: PoolKey,
+        group: &Group,
+        request: &Allocate,
+        now: ClusterTime,
+    ) -> Vec<Offer> {
         let labels = self.labels(&request.attachment.node);
         let names = group.candidates(request.asker(), labels.map(AsRef::as_ref));
         let entries = names.into_iter().filter_map(|name| self.pools.get(&key.beside(name)));
@@ -219,7 +233,7 @@ impl State {
         entries
             .retain(|(it, _)| unknown_from.is_none_or(|priority| it.is_before_labels_at(priority)));
         let offer = |&(precedence, entry): &(Precedence, &PoolEntry)| {
-            let mut choice = self.offer(entry, request)?;
+            let mut choice = self.offer(entry, request, now)?;
             if choice.new_subnet.is_some() && self.follows(Rule::FindsRoomForSubnets) {
                 let alike = entries.iter().filter(|(other, _)| *other == precedence);
                 let own = alike.filter_map(|(_, it)| {

@@ -103,7 +103,7 @@ impl Apply<'_> {
     /// Assigns the addresses of the pod interface's older sandbox, those of another launcher pod, or
     /// new ones. May fail half-way.
     fn take(&mut self, request: &Allocate, older: Option<&Allocation>) -> Outcome {
-        let slots = resolve(self.state, request)?;
+        let slots = resolve(self.state, request, self.state.clock())?;
         // Now, since the end of the older sandbox can make room for a subnet that the slots lack.
         let fits = fit::check(self.state, request, &slots);
         let attachment = &request.attachment;

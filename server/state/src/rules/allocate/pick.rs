@@ -525,7 +525,7 @@ mod tests {
 
     /// The lowest free address for a request, and the number of intervals that the search skipped.
     fn lowest(state: &State, request: &Allocate) -> (IpAddr, usize) {
-        let slots = resolve(state, request).unwrap();
+        let slots = resolve(state, request, state.clock()).unwrap();
         let choice = &slots[0][0];
         let search = Search::new(state, request, &slots, state.clock());
         let found = search.next_free(choice, choice.span.first, choice.span.last);

@@ -11,18 +11,25 @@ use crate::index::state::State;
 use crate::model::command::Allocate;
 use crate::model::number::{Family, Span, number};
 use crate::model::record::Reservation;
+use crate::model::types::ClusterTime;
 use crate::model::version::Rule;
 use crate::rules::recovery::adds as recovery;
 
 impl State {
-    /// The subnet of a parent that the node of a request would get.
-    pub(crate) fn next_subnet(&self, parent: &PoolEntry, request: &Allocate) -> Option<PoolEntry> {
+    /// The subnet of a parent that the node of a request would get at `now`.
+    pub(crate) fn next_subnet(
+        &self,
+        parent: &PoolEntry,
+        request: &Allocate,
+        now: ClusterTime,
+    ) -> Option<PoolEntry> {
         let search = SubnetSearch {
             state: self,
             parent,
             division: Division::of(&parent.pool.spec)?,
             index: self.family_index(&parent.pool.spec.key.space, parent.span.family)?,
             request,
+            now,
             names: self.reservation_names(&request.attachment, &request.pod),
         };
         if !self.follows(Rule::FindsRoomForSubnets) {
@@ -52,6 +59,7 @@ struct SubnetSearch<'a> {
     division: Division<'a>,
     index: &'a FamilyIndex,
     request: &'a Allocate,
+    now: ClusterTime,
     /// Addresses that are reserved for one of these names are available.
     names: Vec<String>,
 }
@@ -97,8 +105,10 @@ impl SubnetSearch<'_> {
     /// If a subnet will not do: a number up to which no subnet will. Pools that contain the whole parent do not count.
     fn used_up_to(&self, net: Span, wanted: Wanted) -> Option<u128> {
         let (Span { first, last, .. }, index) = (net, self.index);
-        let is_cooling =
-            || wanted == Wanted::Unused && index.cooling.range(first..=last).next().is_some();
+        let is_cooling = || {
+            wanted == Wanted::Unused
+                && index.cooling.range(first..=last).any(|(_, it)| it.until > self.now)
+        };
         let reserved = index.reservation_over(first).filter(|it| !self.is_ours(it));
         let kept_back =
             self.parent.exclude.last_of(first).max(reserved.map(|it| number(it.spec.last)));

@@ -27,9 +27,8 @@ impl Model {
         later.let_time_pass();
         let mut ask = Allocate { space: space.to_owned(), ..Allocate::default() };
         ask.attachment.node = node.cloned().unwrap_or_default();
-        // A new subnet is chosen by what was cooling down at the last command.
         let mut choices: Vec<_> =
-            slots.iter().map(|slot| self.choices_or_reasons(&ask, slot)).collect();
+            slots.iter().map(|slot| later.choices_or_reasons(&ask, slot)).collect();
         // A valid slot is refused if its range is in use under the other
         // `enable_overlapping_ranges`.
         let all: Vec<Choice> =
