@@ -10,6 +10,8 @@ use parking_lot::Mutex;
 use quorate_proto::v1;
 use quorate_proto::v1::controller_client::ControllerClient;
 use quorate_proto::v1::ipam_client::IpamClient;
+use quorate_state::State;
+use quorate_state::types::NodeKey;
 use rand::Rng;
 use tonic::{Code, Response};
 
@@ -133,9 +135,26 @@ impl Cluster {
             for due in answer.due.into_iter().filter(|due| gone.contains(&due.name)) {
                 // The node may call while a controller asks Kubernetes once more.
                 pause(0, 100).await;
-                self.retire_deleted(due.name, deleted, survived).await;
+                if self.plan().meets_limits || !self.is_silent_with_pods(&due.name) {
+                    self.retire_deleted(due.name, deleted, survived).await;
+                }
             }
         }
+    }
+
+    /// Whether this is the old name of a machine that may be silent, with addresses that its new name lacks. That a
+    /// retirement frees them under their pods is a stated limit.
+    fn is_silent_with_pods(&self, name: &str) -> bool {
+        let lately = world::now().saturating_sub(world::nanos(SILENCE / 4));
+        let is_silent = self.nodes().iter().any(|node| {
+            node.earlier_names().iter().any(|old| old == name) && !node.has_published(lately)
+        });
+        let key = NodeKey { cluster: crate::wire::CLUSTER.to_owned(), name: name.to_owned() };
+        let are_all_moved = |state: &State| {
+            state.allocations_of_node(&key, None).all(|it| state.is_under_two_names(&it))
+        };
+        let leader = self.leader().and_then(|seat| self.replica(seat));
+        is_silent && !leader.is_some_and(|leader| leader.machine.read(are_all_moved))
     }
 
     async fn release_subnets(&self, node: String, survived: Option<Disaster>) {

@@ -174,6 +174,11 @@ impl Node {
         self.state().reported >= since
     }
 
+    /// Has the agent sent a status at `since` or later, and got an answer?
+    pub(crate) fn has_published(&self, since: Moment) -> bool {
+        self.state().published >= since
+    }
+
     /// Begins a call of DRANET in the agent. The result is an error if the agent does not run, or is killed.
     pub(crate) fn call_provider<T: 'static>(
         &self,

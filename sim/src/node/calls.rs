@@ -420,7 +420,11 @@ impl Replicas for Connection {
         request: v1::PublishStatusRequest,
         budget: Duration,
     ) -> Reply<'_, v1::PublishStatusResponse> {
-        Box::pin(async move { send!(self.publish_status(request, budget)) })
+        Box::pin(async move {
+            let began = world::now();
+            send!(self.publish_status(request, budget))
+                .inspect(|_| self.node().state().published = began)
+        })
     }
 
     fn confirm_imports(

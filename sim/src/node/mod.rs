@@ -90,6 +90,8 @@ struct State {
     agent_hangs: usize,
     /// When its agent began the last report of which every part was answered.
     reported: Moment,
+    /// When it sent the last status that was answered.
+    published: Moment,
     /// When it began its last pass that the container runtime has answered.
     passed: Moment,
 }
