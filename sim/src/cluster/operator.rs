@@ -51,12 +51,15 @@ impl Cluster {
     /// # Errors
     /// No attempt succeeded.
     pub async fn initialize(&self, fresh: bool) -> Result<(), GaveUp> {
+        // After a loss, a controller that heals may form the cluster first.
+        let may_exist = !fresh && self.plan().healings > 0;
         let mut last = String::new();
         for _ in 0..TRIES {
             let request = v1::InitClusterRequest { fresh, ..Default::default() };
             let request = timed(request, Duration::from_secs(10));
             match self.admin(0).init_cluster(request).await {
                 Ok(_) => return Ok(()),
+                Err(status) if may_exist && status.code() == Code::AlreadyExists => return Ok(()),
                 Err(status) => status.message().clone_into(&mut last),
             }
             world::sleep(PAUSE).await;
