@@ -57,6 +57,8 @@ pub enum Bug {
     IgnoresLaterTime,
     /// A node is retired without `--force` although it has just reported running pods.
     FreesUnderRunningPods,
+    /// The old name of a living machine is retired without `--force`, although only that name has one of its claims.
+    FreesClaimsOfOldName,
     /// A retired machine can still renew its certificate.
     RenewsRetired,
     /// A recovery ends although its list of nodes lacks a whole Kubernetes cluster.

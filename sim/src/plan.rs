@@ -77,6 +77,9 @@ pub struct Plan {
     /// An operator retires, accepts, skips and renames two further machines at random, while their pods run.
     #[serde(default)]
     pub has_careless_operator: bool,
+    /// Those machines also have a claim each, whose pod DRANET does not name.
+    #[serde(default)]
+    pub has_careless_claims: bool,
     /// After all disks are lost, the procedure forms the next cluster. Otherwise `restore` or `cluster init` does.
     #[serde(default)]
     pub uses_procedure: bool,

@@ -77,6 +77,11 @@ impl Worker {
         until("the node to be ready", PATIENCE, async || ready(&self.http).await).await
     }
 
+    /// Gives the node another name, which the agent takes when it is restarted.
+    pub fn rename(&mut self, name: &str) {
+        name.clone_into(&mut self.name);
+    }
+
     /// The incarnation in the node file; empty if none is pinned.
     ///
     /// # Errors

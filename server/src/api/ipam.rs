@@ -317,12 +317,13 @@ impl Handler for v1::ReportRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let report = command::report(&self)?;
         edge.contacts.note(&self.node, self.caller.as_ref(), call.caller, RT::wall_ms());
-        edge.contacts.note_machine(&report.node, &report.machine_id);
         hear(edge, &self.node, &self.machine_id);
         if let Some(has_pods) = self.has_running_pods {
             let boot_id = parse::optional_name("boot_id", &self.boot_id)?;
             edge.living.hear(&report.node, (&report.machine_id, &boot_id), has_pods, edge.uptime());
         }
+        // Afterwards, since `quoratectl` takes this as the sign that the leader knows whether pods run.
+        edge.contacts.note_machine(&report.node, &report.machine_id);
         edge.linearize(call).await?;
         loss::check_caller(edge, call, self.caller.as_ref()).await?;
         loss::check_report(edge, call, &self, &report).await?;

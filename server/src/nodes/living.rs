@@ -75,10 +75,13 @@ impl LivingMachines {
         self.of(node, now).into_iter().filter(is_beside).collect()
     }
 
-    /// Whether a boot of this node has since been heard under another name.
-    pub(crate) fn is_renamed(&self, node: &NodeKey, boot: &Boot) -> bool {
-        let is_later = |it: &Boot| it.id == boot.id && it.last_heard > boot.last_heard;
-        self.boots.lock().iter().any(|(name, boots)| name != node && boots.iter().any(is_later))
+    /// The name under which the boot `id` of this node was heard last, if that is another one.
+    pub(crate) fn new_name(&self, node: &NodeKey, id: &str) -> Option<NodeKey> {
+        let all = self.boots.lock();
+        let heard = all.iter().filter_map(|(name, boots)| {
+            boots.iter().find(|it| it.id == id).map(|it| (it.last_heard, name))
+        });
+        heard.max().map(|(_, name)| name).filter(|name| *name != node).cloned()
     }
 
     /// Any node that runs pods.
@@ -121,8 +124,9 @@ mod tests {
         let (living, new) = (LivingMachines::new(at(300)), NodeKey { name: "b".into(), ..node() });
         living.hear(&node(), ("m", "one"), true, at(10));
         living.hear(&new, ("m", "one"), true, at(20));
-        let is_renamed = |name: &NodeKey| living.is_renamed(name, &living.of(name, at(21))[0]);
-        assert!(is_renamed(&node()) && !is_renamed(&new));
+        assert_eq!(living.new_name(&new, "one"), None);
+        assert_eq!(living.new_name(&node(), "two"), None);
+        assert_eq!(living.new_name(&node(), "one"), Some(new));
     }
 
     #[test]

@@ -14,13 +14,13 @@ use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use rand::Rng;
 use rand::seq::IteratorRandom;
-use serde_json::json;
+use serde_json::{Value, json};
 use tonic::Code;
 
 use super::Cluster;
 use super::deleted::SILENCE;
 use super::operator::{PATIENCE, PAUSE, timed};
-use crate::event::{Attachment, Careless, RunEvent};
+use crate::event::{Attachment, Careless, Moment, RunEvent};
 use crate::network::Wire;
 use crate::node::plugin::CniCall;
 use crate::node::{Node, RENAMED, Role};
@@ -37,6 +37,7 @@ const PLACES: usize = 2;
 const POLL: Duration = Duration::from_millis(10);
 
 const REFUSED: &str = "careless: a living machine is not retired";
+const OLD_NAME_KEPT: &str = "careless: an old name that has a claim is not retired";
 const RETIRED: &str = "careless: a living machine is retired";
 const RELEASED: &str = "careless: the address of a running pod is released";
 const ACCEPTED: &str = "careless: a machine is accepted, as its error advises";
@@ -46,8 +47,18 @@ const NEW_NAME: &str = "careless: a machine is renamed";
 const PROTECTED: &str = "careless: a report protects a pod again";
 const NOT_FRESH: &str = "careless: a fresh cluster is refused";
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 9] =
-    [REFUSED, RETIRED, RELEASED, ACCEPTED, MISTAKEN, SKIPPED, NEW_NAME, PROTECTED, NOT_FRESH];
+pub(crate) const STEPS: [&str; 10] = [
+    OLD_NAME_KEPT,
+    REFUSED,
+    RETIRED,
+    RELEASED,
+    ACCEPTED,
+    MISTAKEN,
+    SKIPPED,
+    NEW_NAME,
+    PROTECTED,
+    NOT_FRESH,
+];
 
 /// The two machines. Clones share them.
 #[derive(Clone)]
@@ -56,6 +67,8 @@ struct Site {
     nodes: [Node; 2],
     /// The running pods by name, each with the number of its machine.
     pods: Arc<Mutex<BTreeMap<String, (usize, IpAddr)>>>,
+    /// The claim that each machine has prepared.
+    claims: Arc<Mutex<[Option<String>; 2]>>,
     /// Whether the last ADD on each machine has said that it is retired.
     is_retired: Arc<Mutex<[bool; 2]>>,
 }
@@ -77,13 +90,16 @@ impl Cluster {
             return;
         }
         let nodes = MACHINES.map(|name| Node::new(self, Role::Scripted, node_to_wire(name), name));
-        let site =
-            Site { cluster: self.clone(), nodes, pods: Arc::default(), is_retired: Arc::default() };
+        let (pods, claims, is_retired) = Default::default();
+        let site = Site { cluster: self.clone(), nodes, pods, claims, is_retired };
         for (machine, node) in site.nodes.iter().enumerate() {
             node.boot();
             node.start_agent();
             for place in 0..PLACES {
                 world::spawn(0, site.clone().run_pods(machine, place));
+            }
+            if self.plan().has_careless_claims {
+                world::spawn(0, site.clone().run_claims(machine));
             }
         }
         world::spawn(0, site.clone().skip_in_recoveries());
@@ -115,6 +131,10 @@ impl Cluster {
     pub(crate) fn note_called_with_pods(&self, address: &str) {
         *self.0.called_with_pods.lock() = Some(address.to_owned());
     }
+}
+
+fn network() -> Value {
+    json!({"ipam": {"space": SPACE, "pools": [SPACE]}})
 }
 
 fn attachment(pod: &str) -> Attachment {
@@ -154,7 +174,7 @@ impl Site {
             };
             node.start_sandbox(&name, &pod);
             let requested = self.any_pod(None).filter(|_| chance(40)).map(|(_, address)| address);
-            let config = json!({"ipam": {"space": SPACE, "pools": [SPACE]}});
+            let config = network();
             let began = world::now();
             let added = node
                 .add(&attachment(&name), CniCall { config, pod, requested, ..CniCall::default() })
@@ -172,6 +192,29 @@ impl Site {
             node.unlist(&name);
             pause(20, 150).await;
         }
+    }
+
+    /// Prepares one claim after the other. No report can say that their pods run.
+    async fn run_claims(self, machine: usize) {
+        let node = &self.nodes[machine];
+        while !self.cluster.is_winding_down() {
+            let uid = format!("{}{}", Attachment::CLAIM, node.new_container());
+            let call = CniCall { config: network(), is_claim: true, ..CniCall::default() };
+            if node.add(&attachment(&uid), call).await.is_ok() {
+                self.claims.lock()[machine] = Some(uid.clone());
+                pause(500, 6_000).await;
+                self.claims.lock()[machine] = None;
+            }
+            node.del(&attachment(&uid), false).await;
+            pause(20, 150).await;
+        }
+    }
+
+    /// The claim of a machine, and the name that its ledger record has.
+    fn claim(&self, machine: usize) -> Option<(String, String)> {
+        let uid = self.claims.lock()[machine].clone()?;
+        let record = self.nodes[machine].files().record(&attachment(&uid))?;
+        Some((uid, record.attachment.node))
     }
 
     /// Skips each name sooner or later, whether its machine reports or not.
@@ -201,7 +244,7 @@ impl Site {
             }
             match world::rng(|rng| rng.random_range(0..8)) {
                 0 | 1 => self.retire_after_report(machine).await,
-                2 => drop(self.retire(machine, true).await),
+                2 => drop(self.retire(machine, &self.any_name(machine), true).await),
                 3 | 4 => self.release(machine).await,
                 5 if self.accept(machine, MACHINES[1 - machine], chance(50)).await => {
                     self.cluster.record_step(MISTAKEN)
@@ -209,6 +252,9 @@ impl Site {
                 6 if !node.name().ends_with(RENAMED) => {
                     node.take_new_name();
                     self.cluster.record_step(NEW_NAME);
+                    if self.claim(machine).is_some() {
+                        self.retire_after_report(machine).await;
+                    }
                 }
                 _ => node.kill_agent(),
             }
@@ -237,10 +283,18 @@ impl Site {
         self.admin().accept_node(timed(request, PATIENCE)).await.is_ok()
     }
 
-    /// Retires a machine's present name, or its first one. Returns when the answer came, if that has released addresses of the present name.
-    async fn retire(&self, machine: usize, force: bool) -> Option<u64> {
-        let present = self.nodes[machine].name();
-        let name = if chance(30) { MACHINES[machine] } else { &present };
+    /// A machine's present name, or its first one.
+    fn any_name(&self, machine: usize) -> String {
+        if chance(30) { MACHINES[machine].to_owned() } else { self.nodes[machine].name() }
+    }
+
+    /// Retires one name of a machine. Returns when the answer came, and the containers that have lost their addresses.
+    async fn retire(
+        &self,
+        machine: usize,
+        name: &str,
+        force: bool,
+    ) -> Result<(Moment, Vec<String>), Code> {
         let request = v1::RetireNodeRequest {
             node: Some(node_to_wire(name)),
             machine_id: String::new(),
@@ -250,34 +304,45 @@ impl Site {
         let answer = self.admin().retire_node(timed(request, PATIENCE)).await;
         let answered = world::now();
         self.settle(machine).await;
-        let released = answer.inspect_err(|status| {
-            if status.code() == Code::FailedPrecondition {
+        let released = answer.map_err(|status| status.code()).inspect_err(|code| {
+            if *code == Code::FailedPrecondition {
                 self.cluster.record_step(REFUSED);
             }
-        });
-        released.ok().filter(|it| name == present && !it.get_ref().released.is_empty())?;
-        self.cluster.record_step(RETIRED);
-        Some(answered)
+        })?;
+        let released =
+            Vec::from_iter(released.into_inner().released.into_iter().map(|it| it.container_id));
+        if name == self.nodes[machine].name() && !released.is_empty() {
+            self.cluster.record_step(RETIRED);
+        }
+        Ok((answered, released))
     }
 
-    /// Without `--force`, the leader that has just heard of a running pod must refuse.
+    /// Without `--force`, the leader that has just heard of a running pod or a claim must refuse.
     async fn retire_after_report(&self, machine: usize) {
         self.nodes[machine].kill_agent();
         self.cluster.net().drain().await;
         let term = || {
             self.cluster.leader().and_then(|seat| self.cluster.replica(seat)).map(|it| it.term())
         };
-        let (since, first_term) = (world::now(), term());
+        let (since, first_term, claim) = (world::now(), term(), self.claim(machine));
         let reported = self.report(machine).await;
+        let claim = claim.filter(|_| self.nodes[machine].has_reported(since));
+        let name = claim.as_ref().map_or_else(|| self.any_name(machine), |(_, name)| name.clone());
+        let is_present = name == self.nodes[machine].name();
+        let (answered, released) = match self.retire(machine, &name, false).await {
+            Ok(done) => done,
+            Err(Code::FailedPrecondition) if claim.is_some() && !is_present => {
+                return self.cluster.record_step(OLD_NAME_KEPT);
+            }
+            Err(_) => return,
+        };
         let is_running = |pod: &String| self.pods.lock().contains_key(pod);
-        let Some(answered) = self.retire(machine, false).await else { return };
+        let frees_pods = is_present && !released.is_empty() && reported.iter().any(is_running);
+        let frees_claim =
+            claim == self.claim(machine) && claim.is_some_and(|(uid, _)| released.contains(&uid));
         // The leader's clock may run at double speed.
         let is_soon = answered - since < world::nanos(SILENCE / 3);
-        if is_soon
-            && first_term.is_some()
-            && first_term == term()
-            && reported.iter().any(is_running)
-        {
+        if is_soon && first_term.is_some() && first_term == term() && (frees_pods || frees_claim) {
             self.record(Careless::FreedUnderPods("node retire"));
         }
     }

@@ -16,7 +16,7 @@ use quorate_agent::host::PluginOutput;
 use quorate_netconf::cni::{Env, Failure, Verb, Version};
 use quorate_netconf::config::Network;
 use quorate_netconf::config::settings::{ADD_BUDGET, DEL_BUDGET};
-use quorate_proto::v1;
+use quorate_proto::{resource_claim, v1};
 use quorate_shim::clock::Instant;
 use quorate_shim::host;
 use quorate_shim::verbs::{self, Invocation};
@@ -57,6 +57,8 @@ pub(crate) struct CniCall {
     /// The pool or range from which each address must come.
     pub pools: Vec<String>,
     pub may_be_killed: bool,
+    /// The call has the mark of a claim in place of a network namespace.
+    pub is_claim: bool,
 }
 
 /// What the plugin prints. `None` if it was killed.
@@ -188,11 +190,15 @@ impl Node {
         call.config["ipam"]["stateDir"] = json!(self.files().state().path());
         let v1::Pod { namespace, name, uid, .. } = &call.pod;
         let ip = call.requested.map(|ip| ip.to_string()).unwrap_or_default();
+        let netns = match call.is_claim {
+            true => resource_claim::mark(""),
+            false => netns_path(&attachment.container),
+        };
         let env = [
             ("CNI_COMMAND", verb.to_owned()),
             ("CNI_CONTAINERID", attachment.container.clone()),
             ("CNI_IFNAME", attachment.ifname.clone()),
-            ("CNI_NETNS", netns_path(&attachment.container)),
+            ("CNI_NETNS", netns),
             (
                 "CNI_ARGS",
                 format!(

@@ -56,6 +56,7 @@ impl Plan {
             runtimes_fail: false,
             deletes_nodes: false,
             has_careless_operator: false,
+            has_careless_claims: false,
             uses_procedure: false,
             saves_settings: false,
             losses: 0,
@@ -278,6 +279,7 @@ impl Plan {
         self.add_mistakes(rng);
         self.add_procedure(rng);
         self.add_changes_of_racks(rng);
+        self.has_careless_claims = self.has_careless_operator && rng.random_bool(0.5);
     }
 
     /// They need cluster version 4 from the start.

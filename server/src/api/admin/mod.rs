@@ -14,3 +14,4 @@ mod nodes;
 mod pools;
 mod recovery;
 mod reservations;
+mod running_pods;

@@ -6,13 +6,12 @@ use quorate_proto::v1;
 use quorate_state::types::NodeKey;
 use quorate_state::{Done, NodeSummary};
 use quorate_tls::{Credential, Identity};
-use tonic::Status;
 
+use super::running_pods::check_no_pods_run;
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
 use crate::codec::{pages, parse, view};
-use crate::nodes::living::Boot;
 use crate::runtime::Runtime;
 
 /// How long a call of a node counts as a sign of life: five rounds of an agent.
@@ -122,38 +121,6 @@ impl Handler for v1::RetireNodeRequest {
         }
         retire(edge, RetireNode { node, machine_id, silent_at: None }, call).await
     }
-}
-
-/// Refuses if a machine that `would_lose` its addresses has lately reported running pods.
-fn check_no_pods_run<RT: Runtime>(
-    edge: &Edge<RT>,
-    node: &Option<v1::Node>,
-    would_lose: impl Fn(&str) -> bool,
-) -> Result<(), Status> {
-    let (node, now) = (parse::node("node", node)?, edge.uptime());
-    let has_addresses = |boot: &Boot| {
-        let is_renamed = edge.living.is_renamed(&node, boot);
-        edge.replica.machine.read(|state| {
-            let mut own = state
-                .allocations_of_node(&node, None)
-                .filter(|it| it.machine_id == boot.machine_id);
-            own.any(|it| !(is_renamed && state.is_under_two_names(&it)))
-        })
-    };
-    let mut living = edge.living.of(&node, now).into_iter().rev();
-    let Some(boot) = living.find(|it| would_lose(&it.machine_id) && has_addresses(it)) else {
-        return Ok(());
-    };
-    let machine = if boot.machine_id.is_empty() {
-        "a machine".to_owned()
-    } else {
-        format!("machine {}", boot.machine_id)
-    };
-    Err(status::pods_running(&format_args!(
-        "{machine} of node {node} is alive: it reported running pods {} s ago, and other pods would get their addresses. \
-         Check what you have typed. If you have switched that machine off since, add --force (with quoratectl 0.4.0 or later)",
-        now.saturating_sub(boot.last_heard).as_secs()
-    )))
 }
 
 pub(super) async fn retire<RT: Runtime>(

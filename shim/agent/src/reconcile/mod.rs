@@ -35,7 +35,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_client::CallError;
-use quorate_proto::v1;
+use quorate_proto::{resource_claim, v1};
 use quorate_shim::attachment::Attachment;
 use quorate_shim::clock::Instant;
 use quorate_shim::epoch;
@@ -138,7 +138,7 @@ pub struct Reconciler {
     listed: Listed,
     /// The sandboxes that ran before the last report.
     pub(crate) running: Running,
-    /// Whether one of them had a ledger record; `None` without a listing.
+    /// Whether the ledger had one of them, or a claim of this boot; `None` without a listing.
     pub(crate) has_running_pods: Option<bool>,
     /// The last records that the cluster has agreed with, and its fingerprint then.
     pub(crate) agreed: Option<(Vec<v1::Claim>, Vec<u8>)>,
@@ -324,8 +324,13 @@ impl Reconciler {
             None
         });
         self.running = listing.as_ref().map(Listing::running).unwrap_or_default();
-        let runs = |record| self.running.has(record, &session.boot_id);
-        self.has_running_pods = listing.as_ref().map(|_| ledger.records.iter().any(runs));
+        // No listing shows that a claim is unused: its pod may be unknown, or about to start.
+        let may_run = |record: &Record| {
+            self.running.has(record, &session.boot_id)
+                || record.boot_id == session.boot_id
+                    && resource_claim::name(&record.network_namespace()).is_some()
+        };
+        self.has_running_pods = listing.as_ref().map(|_| ledger.records.iter().any(may_run));
         Ok(self.check_visibility(listing.as_ref(), &recorded, here.now_ns, session.left()).await)
     }
 

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use quorate_cri::v1::PodSandboxMetadata;
+use quorate_proto::v1;
 use quorate_testbed::agent::{DRA_SOCKET, KUBELET_SOCKET};
 use quorate_testbed::allocated;
 use quorate_testbed::binaries::{Binaries, Release};
@@ -129,6 +130,24 @@ impl Site {
         })
         .await?;
         Ok(())
+    }
+
+    /// Restarts the agent with this name, and waits for its first report. The leader knows nothing from earlier reports.
+    async fn report_as(&mut self, name: &str) -> Result<()> {
+        self.worker.agent.kill()?;
+        self.cluster.kill(0)?;
+        self.cluster.restart_and_wait(0).await?;
+        self.cluster.ready().await?;
+        self.worker.rename(name);
+        self.worker.restart(&self.cluster, &self.cluster.endpoints()).await?;
+        let has_reported = |it: &v1::NodeInfo| {
+            it.node.as_ref().is_some_and(|node| node.name == name) && !it.last_machine_id.is_empty()
+        };
+        until_true("the first report", async || {
+            let listed = self.cluster.client().list_nodes(Default::default(), PATIENCE).await?;
+            Ok(listed.nodes.iter().any(has_reported))
+        })
+        .await
     }
 
     /// What the agent of a build would do with the first attachment.
@@ -634,4 +653,32 @@ async fn only_static_addressing_gets_an_address() -> Result<()> {
     ensure!(site.holders().await?.is_empty());
     device.config["interface"] = json!({"addressing": "Static"});
     site.dranet.address(&device).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_living_node_with_only_a_claim_is_not_retired_under_either_name() -> Result<()> {
+    let mut site = Site::start().await?;
+    let device = train("a", "plain").without_pod();
+    site.dranet.address(&device).await?;
+    let node = Some(v1::Node { cluster: "local".into(), name: "gpu".into() });
+    let request = v1::RetireNodeRequest { node, ..Default::default() };
+    for (name, cause) in [
+        ("gpu", "of node local/gpu is alive"),
+        (
+            "new",
+            "alive under the name local/new, and only its old name has the addresses of claim claim-a",
+        ),
+    ] {
+        site.report_as(name).await?;
+        let answer = site.cluster.client().retire_node(request.clone(), PATIENCE).await;
+        let refusal = answer.expect_err("the claim is in use").to_string();
+        assert!(refusal.contains(cause), "{refusal}");
+        assert_eq!(site.holders().await?, ["claim-a"]);
+    }
+
+    // As the error advises.
+    site.dranet.release(&device).await?;
+    site.wait_for_holders(&[]).await?;
+    site.cluster.client().retire_node(request, PATIENCE).await?;
+    Ok(())
 }
