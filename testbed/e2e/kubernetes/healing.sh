@@ -85,10 +85,7 @@ heals() {
   kubectl delete pod db-0 --timeout 60s
 }
 
-# lose_pods N...: deletes the pods of these replicas.
-lose_pods() { k delete pods "${@/#/quorate-}" --grace-period 1 --timeout 60s; }
-
-# The same with their volumes.
+# lose_volumes N...: deletes the pods of these replicas with their volumes.
 lose_volumes() {
   k delete pvc "${@/#/data-quorate-}" --wait=false
   lose_pods "$@"

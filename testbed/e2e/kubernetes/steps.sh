@@ -44,6 +44,17 @@ not() { ! "$@"; }
 # has_changed TEXT COMMAND...: the command prints something else now.
 has_changed() { local now && now=$("${@:2}") && [[ -n $now && $now != "$1" ]]; }
 
+# lose_pods N...: deletes the pods of these replicas. kubectl's own wait can miss that a new pod has taken the name, and then never ends.
+lose_pods() {
+  local uids
+  uids=$(k get pods "${@/#/quorate-}" --no-headers -o custom-columns=:metadata.uid)
+  k delete pods "${@/#/quorate-}" --grace-period 1 --wait=false
+  within 60 are_pods_gone "$uids"
+}
+
+# are_pods_gone UIDS: no pod has one of these uids, which stand on a line each.
+are_pods_gone() { local all && all=$(field pods '.items[*].metadata.uid') && ! grep -F "$1" <<<"$all"; }
+
 # refuses TEXT COMMAND...: the command fails, and its output contains the text.
 refuses() { says "$1" not "${@:2}"; }
 

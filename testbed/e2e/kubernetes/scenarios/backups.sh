@@ -47,7 +47,7 @@ prints 2 ask '.backups | length' backup list s3://backups/quorate
 
 lose_volumes() {
   k delete pvc data-quorate-{0,1,2} --wait=false
-  k delete pod quorate-{0,1,2} --grace-period 1 --timeout 60s
+  lose_pods 0 1 2
   within 90 k wait --for condition=Ready --timeout 0 pod/quorate-{0,1,2}
 }
 

@@ -4,6 +4,14 @@
 # shellcheck source=testbed/e2e/kubernetes/healing.sh
 . "$ROOT/testbed/e2e/kubernetes/healing.sh"
 
+# It has its whole grace period, and must end well before that is over.
+end_replica() {
+  local uid
+  uid=$(field pod/quorate-0 .metadata.uid)
+  k delete pod quorate-0 --wait=false
+  within 20 are_pods_gone "$uid"
+}
+
 step "the manual's install on one node"
 kubectl delete storageclass --all
 manual install.md server.replicas=1
@@ -12,7 +20,7 @@ create_settings
 start_churn
 
 step "its pod is deleted"
-heals k delete pod quorate-0 --timeout 20s
+heals end_replica
 
 step "while the controller is down, quoratectl recover finds its settings and the nodes"
 before=$(print_settings)

@@ -34,7 +34,7 @@ service=$(kubectl expose pod second --port 80 -o 'jsonpath={.spec.clusterIP}')
 within 60 prints second timeout 10 kubectl exec first -- busybox wget -qO- "http://$service/hostname"
 
 step "all replicas start again, although no pod can get an address meanwhile"
-k delete pod quorate-{0,1,2} --grace-period 1 --timeout 60s
+lose_pods 0 1 2
 wait_for_replicas
 start_plain_pod third 3
 check_addresses first second third

@@ -10,7 +10,7 @@ may_evict() {
 # Keeps a replica down until its node is uncordoned, since its volume is there.
 take_down() {
   kubectl cordon "$(field "pod/$1" .spec.nodeName)"
-  k delete pod "$1" --grace-period 1 --timeout 60s
+  lose_pods "${1#quorate-}"
 }
 
 completions() { k get events --field-selector "reason=Completed,involvedObject.name=$1" -o name | wc -l; }
