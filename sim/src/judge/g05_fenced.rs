@@ -62,21 +62,21 @@ struct CommittedEnd {
 fn committed_ends(history: &RunHistory, owner: &Attachment) -> impl Iterator<Item = CommittedEnd> {
     history.releases_of(owner).filter_map(move |call| {
         let Some(Answer::Released { revision, .. }) = call.answer() else { return None };
-        let (ns, releases_all, aborts) = match &call.action {
-            Action::Del { stamp, spooled, .. } => {
-                (stamp.ns, !spooled && !has_undone_add(history, owner, *stamp), false)
-            }
-            Action::Abort { stamp, .. } => (stamp.ns, false, true),
+        let (stamp, releases_all, aborts) = match &call.action {
+            Action::Del { stamp, spooled, .. } => (*stamp, !spooled, false),
+            Action::Abort { stamp, .. } => (*stamp, false, true),
             _ => return None,
         };
-        Some(CommittedEnd { call: call.id, ns, revision: *revision, releases_all, aborts })
+        let end =
+            CommittedEnd { call: call.id, ns: stamp.ns, revision: *revision, releases_all, aborts };
+        (!has_undone_add(history, owner, stamp)).then_some(end)
     })
 }
 
-/// A DEL leaves the allocation of such an ADD to the agent.
-fn has_undone_add(history: &RunHistory, owner: &Attachment, del: Stamp) -> bool {
+/// The stamp of such an ADD looks newer than the end, which therefore neither releases nor fences it. The agent releases it.
+fn has_undone_add(history: &RunHistory, owner: &Attachment, end: Stamp) -> bool {
     let mut adds = history.adds_of(owner);
-    adds.any(|add| matches!(add.action, Action::Add { stamp, .. } if is_undone_before(stamp, del)))
+    adds.any(|add| matches!(add.action, Action::Add { stamp, .. } if is_undone_before(stamp, end)))
 }
 
 fn finding(owner: &Attachment, at: Moment, calls: Vec<CallId>) -> Finding {

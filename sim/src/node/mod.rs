@@ -26,6 +26,8 @@ use self::agent::RunningAgent;
 use self::containers::{ClaimPods, Containers};
 use self::files::Files;
 use self::process::BootClock;
+#[cfg(test)]
+pub(crate) use self::process::SUSPENDED_NS;
 pub(crate) use self::process::{SPEED, is_undone_before};
 use crate::cluster::Cluster;
 use crate::event::{Moment, RunEvent};

@@ -25,7 +25,7 @@ use crate::runtime::world;
 /// and pauses, and still do much in a run of a few seconds.
 pub(crate) const SPEED: u32 = 5;
 /// How long a machine is suspended after its snapshot, in nanoseconds: about a day, and longer than any run.
-const SUSPENDED_NS: u64 = 100_000_000_000_000;
+pub(crate) const SUSPENDED_NS: u64 = 100_000_000_000_000;
 
 /// `CLOCK_BOOTTIME` of one boot.
 pub(super) struct BootClock {

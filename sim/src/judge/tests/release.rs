@@ -1,6 +1,7 @@
 //! When an address may be released, and when it must be: G5, G6 and G7.
 
 use super::*;
+use crate::node::SUSPENDED_NS;
 
 #[test]
 fn g5_an_add_has_no_effect_after_a_later_del_or_abort() {
@@ -25,6 +26,21 @@ fn g5_an_add_has_no_effect_after_a_later_del_or_abort() {
     answered_late.del(&a, 6, &[], 3);
     answered_late.end(call, allocated(&[1], 4));
     answered_late.breaks("G5", "took effect");
+}
+
+#[test]
+fn g5_an_add_that_a_snapshot_has_undone_may_come_after_a_later_del() {
+    let a = container("a");
+    let added_at = |ns: u64| {
+        let mut run = ScriptedRun::new();
+        run.call(add(&a, "", ns), unknown());
+        run.del(&a, 2 * SUSPENDED_NS + 6, &[], 3);
+        run.list(&[], 4);
+        run.list(&[(1, &a)], 5);
+        run
+    };
+    added_at(SUSPENDED_NS + 5).is_fine();
+    added_at(5).breaks("G5", "took effect");
 }
 
 #[test]
