@@ -1,10 +1,12 @@
 //! Nothing is freed under a machine that is heard (docs/develop/semantics.md#machines-that-are-heard).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quorate_bugs::planted;
 use quorate_proto::{resource_claim, v1};
 use quorate_state::State;
+use quorate_state::record::Allocation;
 use quorate_state::types::NodeKey;
 use tonic::Status;
 
@@ -64,9 +66,12 @@ fn check_present_name<RT: Runtime>(
     let now = edge.uptime();
     let has_addresses = |boot: &Boot| {
         let is_renamed = edge.living.new_name(node, &boot.id).is_some();
+        // A wrong `node accept` gives a claim another machine id, and no report may correct that.
+        let is_own = |it: &Arc<Allocation>| {
+            it.machine_id == boot.machine_id || !boot.id.is_empty() && it.boot_id == boot.id
+        };
         edge.replica.machine.read(|state| {
-            let mut own =
-                state.allocations_of_node(node, None).filter(|it| it.machine_id == boot.machine_id);
+            let mut own = state.allocations_of_node(node, None).filter(is_own);
             own.any(|it| !(is_renamed && state.is_under_two_names(&it)))
         })
     };

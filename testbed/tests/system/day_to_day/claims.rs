@@ -660,6 +660,8 @@ async fn a_living_node_with_only_a_claim_is_not_retired_under_either_name() -> R
     let mut site = Site::start().await?;
     let device = train("a", "plain").without_pod();
     site.dranet.address(&device).await?;
+    // The claim is protected even with a wrong machine id.
+    site.cluster.ctl_line("node accept local/gpu --machine-id other --yes --force")?;
     let node = Some(v1::Node { cluster: "local".into(), name: "gpu".into() });
     let request = v1::RetireNodeRequest { node, ..Default::default() };
     for (name, cause) in [
