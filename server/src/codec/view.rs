@@ -252,7 +252,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
         retired: !summary.is_active,
         unreported: summary.is_unreported,
         had_addresses: summary.had_addresses,
-        subnets: summary.subnets,
+        has_subnet: summary.has_subnet,
         retired_machines: summary.dead_machines.clone(),
         standing: match summary.report_status {
             None => v1::ReportStanding::Unspecified,

@@ -136,7 +136,7 @@ fn subnets(check: Check, survey: &Survey) -> Check {
 
 fn subnets_of_absent_nodes(survey: &Survey) -> impl Iterator<Item = String> {
     let absent = absences(survey.agents.as_deref().unwrap_or_default());
-    survey.subnets.iter().filter(|subnet| subnet.inline).filter_map(move |subnet| {
+    survey.subnets_of_absent.iter().filter(|subnet| subnet.inline).filter_map(move |subnet| {
         let node = node_name(placement_of(subnet)?.nodes.first()?);
         let (why, used) = (absent.get(&node)?, counted(subnet.allocated, "address"));
         Some(format!(
@@ -156,7 +156,8 @@ fn limits(check: Check, survey: &Survey) -> Check {
         .filter(|agent| agent.deleted.is_none())
         .flat_map(|agent| &agent.node);
     let known = KnownNodes::new(called, survey.labelled.as_deref().unwrap_or_default());
-    let declared = survey.pools.iter().flatten().chain(&survey.subnets).filter(|pool| !pool.inline);
+    let declared =
+        survey.pools.iter().flatten().filter(|pool| !pool.inline).chain(&survey.declared_subnets);
     // Without a leader, the nodes that have called are not known.
     let specs = Vec::from_iter(
         declared

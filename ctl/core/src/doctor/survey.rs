@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::join;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{Endpoint, Reason};
 use quorate_ctl_recovery::Reports;
 use quorate_proto::v1::{self, Consistency};
 
 use crate::error::{Error, Result};
-use crate::query::placement::label_conditions;
+use crate::query::placement::{label_conditions, subnets, subnets_of_nodes};
 use crate::query::replicas::{Answer, ask_responsive};
 use crate::query::{self, WATCHING_VERSION, spaces};
 use crate::session::Session;
@@ -16,6 +17,7 @@ use crate::time;
 use crate::view::cluster::ClusterStatus;
 use crate::view::duplicate::Duplicates;
 use crate::view::parts::range_name;
+use crate::view::placement::absence;
 
 /// How far back refused ADDs count.
 pub(super) const RECENT_MS: u64 = 10 * 60_000;
@@ -50,8 +52,10 @@ pub struct Survey {
     pub old_conflicts: Vec<v1::Reservation>,
     /// Of all spaces.
     pub pools: Option<Vec<v1::PoolStatus>>,
-    /// Of all parents. Empty until [`Survey::read_subnets`] is called.
-    pub(crate) subnets: Vec<v1::PoolStatus>,
+    /// Empty until [`Survey::read_subnets`] is called.
+    pub(crate) declared_subnets: Vec<v1::PoolStatus>,
+    /// Those of the nodes that may be gone. Also empty until then.
+    pub(crate) subnets_of_absent: Vec<v1::PoolStatus>,
     /// The nodes whose labels have been set. Read only if a pool depends on labels.
     pub labelled: Option<Vec<v1::NodeLabels>>,
     /// Those that are open.
@@ -171,12 +175,23 @@ impl Survey {
         }
     }
 
-    /// Reads the subnets too. There can be tens of thousands, which is too many for a page that is reloaded all the time.
+    /// Reads the subnets that the checks need. Even those can be thousands, which is too many for a page that is reloaded all
+    /// the time.
     pub async fn read_subnets(&mut self, session: &Session) {
-        if self.pools.iter().flatten().any(|pool| pool.subnets.is_some_and(|it| it.assigned > 0)) {
-            let read = query::placement::subnets(&self.session(session), Default::default()).await;
-            self.subnets = self.keep(read).unwrap_or_default();
+        let mut counts = self.pools.iter().flatten().filter_map(|pool| pool.subnets);
+        if counts.all(|it| it.assigned == 0) {
+            return;
         }
+        let session = &self.session(session);
+        let agents = self.agents.iter().flatten();
+        let absent = agents.filter(|agent| absence(agent).is_some()).flat_map(|agent| &agent.node);
+        let (declared, of_absent) = join(
+            subnets(session, v1::ListPoolsRequest { declared: true, ..Default::default() }),
+            subnets_of_nodes(session, &Vec::from_iter(absent)),
+        )
+        .await;
+        let both = declared.and_then(|declared| Ok((declared, of_absent?)));
+        (self.declared_subnets, self.subnets_of_absent) = self.keep(both).unwrap_or_default();
     }
 
     async fn trends(

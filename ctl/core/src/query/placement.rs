@@ -1,13 +1,19 @@
 //! The labels and the subnets of nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::try_join_all;
 use ipnet::IpNet;
 use quorate_proto::v1;
 
 use super::{pages, spaces, standing};
 use crate::error::{Error, PartError, Result};
 use crate::session::Session;
+use crate::view::placement::node_name;
+
+/// Most nodes whose subnets are read with a call for each. The replica looks at all subnets in each call, so for more nodes
+/// one list of all is faster.
+const MAX_SINGLE_NODES: usize = 16;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -58,15 +64,34 @@ pub async fn subnets(
     session: &Session,
     request: v1::ListPoolsRequest,
 ) -> Result<Vec<v1::PoolStatus>> {
+    let only_declared = request.declared;
     let request = v1::ListPoolsRequest { subnets: true, ..request };
     let mut all = spaces::pools_by(session, request, session.budget()).await?;
-    // Earlier releases list their pools instead.
-    all.retain(|pool| pool.is_subnet);
+    // Earlier releases ignore these filters.
+    all.retain(|pool| pool.is_subnet && !(only_declared && pool.inline));
     all.sort_by_cached_key(|pool| {
         let spec = pool.spec.as_ref()?;
         Some((spec.space.clone(), group_of(pool).to_owned(), spec.cidr.parse::<IpNet>().ok()))
     });
     Ok(all)
+}
+
+/// The subnets of these nodes, by node.
+pub async fn subnets_of_nodes(
+    session: &Session,
+    nodes: &[&v1::Node],
+) -> Result<Vec<v1::PoolStatus>> {
+    let of = |node| subnets(session, v1::ListPoolsRequest { node, ..Default::default() });
+    let mut found = if nodes.len() <= MAX_SINGLE_NODES {
+        try_join_all(nodes.iter().map(|&node| of(Some(node.clone())))).await?.concat()
+    } else {
+        of(None).await?
+    };
+    let wanted = BTreeSet::from_iter(nodes.iter().copied().map(node_name));
+    let owner = |subnet: &v1::PoolStatus| placement_of(subnet)?.nodes.first().map(node_name);
+    found.retain(|subnet| owner(subnet).is_some_and(|node| wanted.contains(&node)));
+    found.sort_by_cached_key(owner);
+    Ok(found)
 }
 
 /// The subnets with a name, in the parents among `pools`.

@@ -151,17 +151,20 @@ pub fn node_name(node: &v1::Node) -> String {
 
 /// The nodes that may be gone, as `CLUSTER/NODE`, each with the reason in a word or three.
 pub fn absences(agents: &[v1::AgentInfo]) -> BTreeMap<String, &'static str> {
-    let absence = |agent: &v1::AgentInfo| match agent.deleted.as_ref().map(v1::DeletedNode::reason)
-    {
-        _ if agent.unreported => Some("skipped"),
-        Some(v1::DeletionReason::Unspecified) => Some("deleted"),
-        Some(v1::DeletionReason::OutOfService) => Some("out of service"),
-        _ => (!agent.is_heard && agent.age_ms >= OUTDATED_MS).then_some("silent"),
-    };
     agents
         .iter()
         .filter_map(|agent| Some((node_name(agent.node.as_ref()?), absence(agent)?)))
         .collect()
+}
+
+/// Why a node may be gone, if it may.
+pub(crate) fn absence(agent: &v1::AgentInfo) -> Option<&'static str> {
+    match agent.deleted.as_ref().map(v1::DeletedNode::reason) {
+        _ if agent.unreported => Some("skipped"),
+        Some(v1::DeletionReason::Unspecified) => Some("deleted"),
+        Some(v1::DeletionReason::OutOfService) => Some("out of service"),
+        _ => (!agent.is_heard && agent.age_ms >= OUTDATED_MS).then_some("silent"),
+    }
 }
 
 /// Labels by their keys.

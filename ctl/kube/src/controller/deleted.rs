@@ -88,7 +88,7 @@ async fn round(controller: &Controller, Memory { known, listed }: &mut Memory) -
     let mut infos = query::node_infos_of(session, &settings.cluster).await?;
     infos.retain(|info| !info.retired);
     // The list is cut, and nodes that hold nothing stay in it until they are retired.
-    infos.sort_by_key(|info| (info.attachments == 0, info.subnets == 0));
+    infos.sort_by_key(|info| (info.attachments == 0, !info.has_subnet));
     // A watch is silent too if the API server hangs.
     let (api, one) = (kubernetes.cluster_api::<Node>(), ListParams::default().limit(1));
     kubernetes.request("list nodes".into(), api.list_metadata(&one)).await?;

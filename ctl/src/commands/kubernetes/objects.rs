@@ -46,11 +46,11 @@ impl Verb for Objects {
         let session = &connect(options).await?;
         let space = self.space.unwrap_or_default();
         let mut pools = spaces::pools(session, &space, session.budget()).await?;
-        let request = v1::ListPoolsRequest { space: space.clone(), ..Default::default() };
-        pools.extend(subnets(session, request).await?.into_iter().filter(|subnet| {
-            let has_node = placement_of(subnet).is_some_and(|it| !it.nodes.is_empty());
-            has_node && (self.subnets || !subnet.inline)
-        }));
+        let declared = !self.subnets;
+        let request = v1::ListPoolsRequest { space: space.clone(), declared, ..Default::default() };
+        let has_node =
+            |it: &v1::PoolStatus| placement_of(it).is_some_and(|it| !it.nodes.is_empty());
+        pools.extend(subnets(session, request).await?.into_iter().filter(has_node));
         // An object would bring back the old network of a pool that has moved.
         let moved =
             pools.iter().filter(|it| !former_name(it).is_empty()).flat_map(|it| it.spec.clone());

@@ -165,9 +165,10 @@ async fn check_has_no_declared_subnets(
     let request = v1::ListPoolsRequest {
         space: old.space.clone(),
         group: old.name.clone(),
+        declared: true,
         ..Default::default()
     };
-    if per_node.declared_only || subnets(session, request).await?.iter().any(|it| !it.inline) {
+    if per_node.declared_only || !subnets(session, request).await?.is_empty() {
         return Err(
             MoveError::DeclaredSubnets { pool: pool.to_string(), old: old.cidr.clone() }.into()
         );

@@ -97,7 +97,8 @@ impl Handler for v1::ListPoolsRequest {
         let node = self.node.as_ref().map(|node| parse::node_filter("node", node)).transpose()?;
         let is_listed = |pool: &&Arc<Pool>| {
             let Placement { group, nodes, .. } = &pool.spec.placement;
-            (self.group.is_empty() || *group == self.group)
+            !(self.declared && pool.inline)
+                && (self.group.is_empty() || *group == self.group)
                 && node.iter().all(|node| nodes.iter().any(|one| is_wanted(one, node)))
         };
         let (header, (pools, next_page_token)) = edge.read(|state| {

@@ -39,8 +39,8 @@ pub struct NodeSummary {
     pub is_unreported: bool,
     /// See [`Node::had_addresses`].
     pub had_addresses: bool,
-    /// Number of its subnets that no operator has declared.
-    pub subnets: u64,
+    /// It has a subnet that no operator has declared.
+    pub has_subnet: bool,
 }
 
 impl State {
@@ -196,11 +196,12 @@ impl State {
         }
         let Node { epoch, dead_machines, had_addresses, .. } =
             self.node(&key).cloned().unwrap_or_default();
+        let has_subnet = self.subnets_of(&key).any(|pool| pool.inline);
         NodeSummary {
             epoch,
             dead_machines,
             had_addresses,
-            subnets: self.subnets_of(&key).map(|pool| u64::from(pool.inline)).sum(),
+            has_subnet,
             is_active: self.is_active(&key),
             report_status: self.report_status(&key),
             is_unreported: self.is_unreported(&key),

@@ -1,8 +1,9 @@
 //! Limits and settings as people write them, with their mistakes.
 
 use anyhow::Result;
+use quorate_proto::v1;
 use quorate_testbed::binaries::{Binaries, Release};
-use quorate_testbed::cluster::{Cluster, Config};
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use serde_json::json;
 
 use super::pools::{COUNTS, command, refused, run, save, values};
@@ -174,5 +175,32 @@ async fn a_group_keeps_its_order_until_the_operator_agrees() -> Result<()> {
     apply(&cluster, &POOLS)?;
     assert_eq!(add(&site, "shop/b")?.addresses()?, ["10.7.0.1"]);
     assert!(!doctor(&cluster)?.contains("default:site"));
+    Ok(())
+}
+
+/// `doctor` asks for the subnets of a few nodes one by one, and for those of many in one list.
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_names_the_undeclared_subnets_of_few_or_many_absent_nodes() -> Result<()> {
+    let mut cluster = Cluster::single().await?;
+    run(&cluster, "pool create rail --cidr 10.1.0.0/20 --per-node 28")?;
+    run(&cluster, "pool create 10.1.15.0/28 --group rail --nodes local/n00")?;
+    let nodes = Vec::from_iter((0..20).map(|number| format!("n{number:02}")));
+    for node in &nodes {
+        cluster.allocate(node, "rail", "job").await?;
+    }
+    let request = v1::ListPoolsRequest { subnets: true, declared: true, ..Default::default() };
+    assert_eq!(cluster.client().list_pools(request, PATIENCE).await?.pools.len(), 1);
+    let backup = cluster.backup()?;
+    cluster.restore_backup(&backup)?;
+    cluster.ready().await?;
+    for (before, skipped) in [(0, 3), (3, 19)] {
+        for node in &nodes[before..skipped] {
+            run(&cluster, &format!("recovery skip-node local/{node} --yes"))?;
+        }
+        let printed = doctor(&cluster)?;
+        let has_subnet =
+            |node: &&String| printed.contains(&format!("local/{node}: skipped; 10.1."));
+        assert!(nodes.iter().filter(has_subnet).eq(&nodes[1..skipped]), "{printed}");
+    }
     Ok(())
 }
