@@ -67,16 +67,23 @@ fn committed_ends(history: &RunHistory, owner: &Attachment) -> impl Iterator<Ite
             Action::Abort { stamp, .. } => (*stamp, false, true),
             _ => return None,
         };
+        // An undone ADD looks newer than the end, which leaves its address to the agent. Only a new epoch fences it, and not at
+        // cluster version 1.
+        let undone = epoch_of_undone_add(history, owner, stamp);
+        let releases_all = releases_all && undone.is_none();
         let end =
             CommittedEnd { call: call.id, ns: stamp.ns, revision: *revision, releases_all, aborts };
-        (!has_undone_add(history, owner, stamp)).then_some(end)
+        undone.is_none_or(|epoch| epoch < stamp.epoch && !history.was_at_version_1).then_some(end)
     })
 }
 
-/// The stamp of such an ADD looks newer than the end, which therefore neither releases nor fences it. The agent releases it.
-fn has_undone_add(history: &RunHistory, owner: &Attachment, end: Stamp) -> bool {
-    let mut adds = history.adds_of(owner);
-    adds.any(|add| matches!(add.action, Action::Add { stamp, .. } if is_undone_before(stamp, end)))
+/// The highest epoch of the owner's ADDs that a return to a snapshot has undone before `end`.
+fn epoch_of_undone_add(history: &RunHistory, owner: &Attachment, end: Stamp) -> Option<u64> {
+    let epochs = history.adds_of(owner).filter_map(|add| match add.action {
+        Action::Add { stamp, .. } if is_undone_before(stamp, end) => Some(stamp.epoch),
+        _ => None,
+    });
+    epochs.max()
 }
 
 fn finding(owner: &Attachment, at: Moment, calls: Vec<CallId>) -> Finding {

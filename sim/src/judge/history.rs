@@ -140,6 +140,8 @@ pub(super) struct RunHistory {
     pub was_older: bool,
     /// It was once seen below version 4, where a reported address can wait for another report, or become reserved.
     pub was_below_version_4: bool,
+    /// It was once seen at version 1, where a new epoch does not fence the calls of a node's lost time.
+    pub was_at_version_1: bool,
     /// It was last seen in a recovery.
     is_recovering: bool,
     /// When it was last seen in one.
@@ -362,6 +364,7 @@ impl RunHistory {
             self.recovered = (!state.is_recovering).then_some((state.applied, at));
         }
         self.was_below_version_4 |= state.version < 4;
+        self.was_at_version_1 |= state.version == 1;
         self.has_version_3 = state.has_version_3();
         if !self.has_version_3 {
             self.was_older = true;

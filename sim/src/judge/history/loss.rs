@@ -75,6 +75,7 @@ impl RunHistory {
             outage: self.outage.take(),
             was_older: self.was_older,
             was_below_version_4: self.was_below_version_4,
+            was_at_version_1: self.was_at_version_1,
             kept: self.kept.clone(),
             replugged: self.replugged.clone(),
             nameless: self.nameless.clone(),

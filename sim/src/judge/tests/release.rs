@@ -31,16 +31,19 @@ fn g5_an_add_has_no_effect_after_a_later_del_or_abort() {
 #[test]
 fn g5_an_add_that_a_snapshot_has_undone_may_come_after_a_later_del() {
     let a = container("a");
-    let added_at = |ns: u64| {
+    let added_at = |ns: u64, epoch_of_del: u64| {
         let mut run = ScriptedRun::new();
         run.call(add(&a, "", ns), unknown());
-        run.del(&a, 2 * SUSPENDED_NS + 6, &[], 3);
+        let stamp = Stamp { epoch: epoch_of_del, ns: 2 * SUSPENDED_NS + 6 };
+        let del = Action::Del { attachment: a.clone(), stamp, spooled: false };
+        run.call(del, Answer::Released { addresses: Vec::new(), revision: revision(3) });
         run.list(&[], 4);
         run.list(&[(1, &a)], 5);
         run
     };
-    added_at(SUSPENDED_NS + 5).is_fine();
-    added_at(5).breaks("G5", "took effect");
+    added_at(SUSPENDED_NS + 5, 1).is_fine();
+    added_at(SUSPENDED_NS + 5, 2).breaks("G5", "took effect");
+    added_at(5, 1).breaks("G5", "took effect");
 }
 
 #[test]
