@@ -38,7 +38,7 @@ pub(crate) struct Accept {
     /// Id of the machine that the node is now, as /etc/machine-id has it
     #[arg(long, value_name = "ID", value_parser = parse::machine_id)]
     machine_id: String,
-    /// Accept it even if another machine of the node has just reported running pods
+    /// Accept it even if another machine of the node has just reported running pods or claims
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -20,8 +20,9 @@ use crate::verb::Verb;
 /// Confirm that a node is dead, and release all addresses that it holds
 ///
 /// Use this only for a node that is switched off, wiped or taken away, so that none of its containers
-/// runs or will ever run again. The cluster refuses if the node has reported running pods in the last five
-/// minutes. But a node that is merely unreachable may have some too, and other pods would get their addresses.
+/// runs or will ever run again. The cluster refuses if the node has reported running pods or claims in the last
+/// five minutes. But a node that is merely unreachable may have some too, and other pods would get their addresses.
+/// The old name of a renamed node is refused while only that name has one of the node's claims.
 ///
 /// If the node turns out to be alive, its next report protects its pods. It gets no new address until node accept.
 /// Requests that it sent before and that arrive late are refused. Its labels are forgotten, and subnets
@@ -39,7 +40,7 @@ pub(crate) struct Retire {
     // An empty value, as of an unset variable, must not mean all machines.
     #[arg(long, value_name = "ID", value_parser = parse::machine_id)]
     machine_id: Option<String>,
-    /// Retire the machine even if it has just reported running pods, or no allocation names it
+    /// Retire the machine even if it has just reported running pods or claims, or if no allocation names it
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -16,7 +16,7 @@ use crate::codec::{parse, view};
 use crate::nodes::living::Boot;
 use crate::runtime::Runtime;
 
-/// Refuses if a machine that `would_lose` its addresses has lately reported running pods.
+/// Refuses if a machine that `would_lose` its addresses has lately reported running pods or claims.
 pub(super) fn check_no_pods_run<RT: Runtime>(
     edge: &Edge<RT>,
     node: &Option<v1::Node>,
@@ -28,6 +28,9 @@ pub(super) fn check_no_pods_run<RT: Runtime>(
 }
 
 /// An agent reports a claim under its node's new name only while it sees the claim's pod run. The others need the old name.
+///
+/// Containers do not count here. Those that run are in every report, and an enrolled node cannot release the ended ones, so its
+/// old name would always need `--force`.
 fn check_old_name<RT: Runtime>(
     edge: &Edge<RT>,
     node: &NodeKey,
@@ -40,8 +43,8 @@ fn check_old_name<RT: Runtime>(
         if living.iter().any(|it| it.id == boot_id && would_lose(&it.machine_id)) {
             return Err(status::pods_running(&format_args!(
                 "node {node} is alive under the name {new_name}, and only its old name has the addresses of claim {claim}. \
-                 Other pods would get them. Delete the pods of the claims that only the old name has, and try again. \
-                 If those pods are gone, add --force (with quoratectl 0.4.0 or later)"
+                 Other pods would get them. Compare both names with `quoratectl node show`, delete the pods that only the old \
+                 name has, and try again. If those pods are gone, add --force (with quoratectl 0.4.0 or later)"
             )));
         }
     }
@@ -85,8 +88,9 @@ fn check_present_name<RT: Runtime>(
         format!("machine {}", boot.machine_id)
     };
     Err(status::pods_running(&format_args!(
-        "{machine} of node {node} is alive: it reported running pods {} s ago, and other pods would get their addresses. \
-         Check what you have typed. If you have switched that machine off since, add --force (with quoratectl 0.4.0 or later)",
+        "{machine} of node {node} is alive: it reported running pods or claims {} s ago, and other pods would get their \
+         addresses. Check what you have typed. If you have switched that machine off since, add --force (with quoratectl 0.4.0 \
+         or later)",
         now.saturating_sub(boot.last_heard).as_secs()
     )))
 }

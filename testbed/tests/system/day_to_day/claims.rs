@@ -12,7 +12,7 @@ use quorate_testbed::cri::Runtime;
 use quorate_testbed::dranet::{ClaimedDevice, Dranet, GET, RELEASE, SentCall};
 use quorate_testbed::kubelet::Kubelet;
 use quorate_testbed::plugin::Call;
-use quorate_testbed::process::{children_of, output_of};
+use quorate_testbed::process::{Process, children_of, output_of};
 use quorate_testbed::wait::{until, until_contains, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
 use rustix::process::Pid;
@@ -124,7 +124,11 @@ impl Site {
     async fn restore(&mut self, backup: &str) -> Result<()> {
         self.cluster.restore_backup(backup)?;
         self.cluster.ready().await?;
-        std::fs::write(self.cluster.folder().join("nodes"), "local/gpu\n")?;
+        self.finish_recovery("local/gpu").await
+    }
+
+    async fn finish_recovery(&self, node: &str) -> Result<()> {
+        std::fs::write(self.cluster.folder().join("nodes"), format!("{node}\n"))?;
         until("the report", PATIENCE, async || {
             self.cluster.ctl_line("recovery finish --yes --nodes nodes")
         })
@@ -682,5 +686,74 @@ async fn a_living_node_with_only_a_claim_is_not_retired_under_either_name() -> R
     site.dranet.release(&device).await?;
     site.wait_for_holders(&[]).await?;
     site.cluster.client().retire_node(request, PATIENCE).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_name_is_retired_by_force_once_the_pods_of_its_claims_are_gone() -> Result<()> {
+    let mut site = Site::start().await?;
+    site.dranet.address(&train("a", "plain").without_pod()).await?;
+    site.report_as("new").await?;
+    let staying = train("b", "rail").without_pod();
+    let address = site.dranet.address(&staying).await?;
+    // This is what the DEL of an enrolled node leaves: no record, and the allocation of the old name.
+    site.worker.agent.kill()?;
+    std::fs::remove_file(
+        site.worker.node.folder().join("state/ledger/claim-a:0000-8a-00-0:plain"),
+    )?;
+    site.report_as("new").await?;
+    let node = Some(v1::Node { cluster: "local".into(), name: "gpu".into() });
+    let request = v1::RetireNodeRequest { node, ..Default::default() };
+    let answer = site.cluster.client().retire_node(request, PATIENCE).await;
+    has(&answer.expect_err("the claim may be in use").to_string(), &["node show", "add --force"])?;
+
+    // As the error advises.
+    let shown = |name: &str| site.cluster.ctl_line(&format!("node show local/{name} -o json"));
+    assert!(shown("gpu")?.contains("claim-a") && !shown("new")?.contains("claim-a"));
+    site.cluster.ctl_line("node retire local/gpu --yes --force")?;
+    site.report_as("new").await?;
+    assert_eq!(site.holders().await?, ["claim-b"]);
+    assert_eq!(site.dranet.address(&staying).await?, address);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_claim_of_an_old_name_survives_a_retirement_after_an_election_or_a_restore()
+-> Result<()> {
+    let mut site = Site::start().await?;
+    let address = site.dranet.address(&train("a", "plain").without_pod()).await?;
+    until_true("the agent's first check", async || {
+        let listed = site.cluster.client().list_agents(Default::default(), PATIENCE).await?;
+        Ok(listed.agents.iter().any(|it| it.handovers_checked.is_some()))
+    })
+    .await?;
+    let backup = site.cluster.backup()?;
+    site.report_as("new").await?;
+
+    // This leader has heard neither name, so it would not refuse.
+    site.worker.agent.kill()?;
+    site.cluster.kill(0)?;
+    site.cluster.restart_and_wait(0).await?;
+    site.cluster.ready().await?;
+    let mut command = site.cluster.ctl_command();
+    command.args(["node", "retire", "local/gpu", "--yes"]);
+    let mut retire = Process::start(command, &site.cluster.folder().join("retire.log"))?;
+    until_contains("the leader is new", async || Ok(retire.tail(5))).await?;
+    assert_eq!(site.holders().await?, ["claim-a"]);
+    retire.kill()?;
+
+    // A recovery does not refuse either. It waits for the new name, whose report has the claim.
+    site.cluster.restore_backup(&backup)?;
+    site.cluster.ready().await?;
+    site.cluster.ctl_line("node retire local/gpu --yes")?;
+    site.wait_for_holders(&[]).await?;
+    site.worker.restart(&site.cluster, &site.cluster.endpoints()).await?;
+    site.finish_recovery("local/new").await?;
+    assert_eq!(site.holders().await?, ["claim-a"]);
+    let next = train("b", "plain").without_pod();
+    assert_ne!(
+        until("the new pin", PATIENCE, async || site.dranet.address(&next).await).await?,
+        address
+    );
     Ok(())
 }
