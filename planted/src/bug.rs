@@ -119,6 +119,12 @@ pub enum Bug {
     KeepsNoState,
     /// The addresses that the pods of a silent node show are not kept back.
     IgnoresShownAddresses,
+    /// An abort ignores that a device has answered the probe.
+    IgnoresProbeAnswer,
+    /// The reservation of a probe stays after a node has reported the pod that answered.
+    KeepsExplainedAnswer,
+    /// The plugin does not probe an inherited address, although the older sandbox has never had it on its interface.
+    TrustsInheritedAddress,
     /// The controller goes on without a node that Kubernetes calls ready.
     SkipsReadyNode,
     /// An empty replica forms a cluster of those that answer, even if they are a minority.

@@ -8,6 +8,7 @@
 //! - [`limits`]: how large the fields of a request may be.
 //! - [`space`]: names of address spaces that both ends must build alike.
 //! - [`identity`]: the name under which a pod is known across restarts.
+//! - [`mac`]: the MAC address of a device that has answered a probe.
 //! - [`resource_claim`]: the mark of an attachment that belongs to a ResourceClaim.
 
 pub mod backup;
@@ -15,6 +16,7 @@ pub mod backup;
 mod codec;
 pub mod identity;
 pub mod limits;
+pub mod mac;
 mod pool;
 pub mod reason;
 pub mod resource_claim;

@@ -16,6 +16,8 @@ pub const INTERNAL: &str = "INTERNAL";
 /// what a new reason proves: their plugins would retry until their time is up. Messages, metrics and the log of changes
 /// have it in place of that reason.
 pub const NO_POOL_FITS: &str = "NO_POOL_FITS";
+/// The reason of an ADD that the plugin has given up, because a device has answered its probe. No call fails with it.
+pub const ADDRESS_ANSWERS: &str = "ADDRESS_ANSWERS";
 
 /// An operator's call would free addresses under running pods. The [`CAUSE`] of the reason [`Reason::AddressTaken`].
 pub const PODS_RUNNING: &str = "PODS_RUNNING";

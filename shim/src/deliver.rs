@@ -308,7 +308,8 @@ async fn send(session: &mut Session, entry: Entry, deadline: Instant) -> Result<
                 .released
         }
         PendingCall::Abort => {
-            let request = v1::AbortRequest { caller: None, attachment, stamp, spooled, boot_id };
+            let request =
+                v1::AbortRequest { attachment, stamp, spooled, boot_id, ..Default::default() };
             session
                 .deliver_spooled(entry.stamp, first, deadline, async |client, stamp, left| {
                     let request = v1::AbortRequest { stamp: Some(stamp), ..request.clone() };

@@ -14,6 +14,7 @@ use crate::client::Replicas;
 use crate::clock::Instant;
 use crate::kernel::{NetnsLocation, NetnsState};
 use crate::notice::Notice;
+use crate::probe;
 
 /// The future of a host's method.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -42,6 +43,8 @@ pub trait Host: Send + Sync {
     fn netns_location(&self, path: &str) -> Option<NetnsLocation>;
     /// See [`crate::kernel::end_with_parent`].
     fn end_with_parent(&self) -> bool;
+    /// See [`crate::probe::run`].
+    fn probe<'a>(&'a self, probe: &'a probe::Request) -> Pending<'a, Vec<probe::Answer>>;
     /// Gives a notice to the machine's agent, if that runs.
     fn notify_agent(&self, notice: &Notice);
     /// The replicas, as a client with these options reaches them.

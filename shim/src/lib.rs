@@ -14,6 +14,7 @@
 //!   that they share; `sweep` removes half-written ones.
 //! - [`kernel`]: boot id, boot time, network namespaces; [`reclaim`]: decides which containers are gone, for GC and
 //!   for the node's agent.
+//! - [`probe`]: asks the wire whether another device has an address, and announces it.
 //! - [`host`]: how the simulation takes the place of the kernel, the [`clock`] and the [`client`].
 //! - [`notice`]: the outcome of a call, for the agent.
 //! - [`program`]: the binary; [`stdin`], [`output`], [`log`], [`about`]: its input, result, log and help text.
@@ -46,6 +47,7 @@ pub mod output;
 pub mod owner;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+pub mod probe;
 pub mod program;
 pub mod reclaim;
 pub mod rewind;

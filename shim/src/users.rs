@@ -67,11 +67,24 @@ pub(crate) fn sweep(dir: &StateDir) {
 
 /// The record of an unrelated pod whose network namespace exists, and the address that it has in common with `new`.
 pub(crate) fn other_than(dir: &StateDir, new: &Record) -> Option<(Record, String)> {
+    find(dir, new, |other| !is_related(other, new))
+}
+
+/// Whether another sandbox of the same pod has one of its addresses, in a network namespace that exists.
+pub(crate) fn is_used_by_same_pod(dir: &StateDir, new: &Record) -> bool {
+    find(dir, new, |other| !new.pod_uid.is_empty() && other.pod_uid == new.pod_uid).is_some()
+}
+
+fn find(
+    dir: &StateDir,
+    new: &Record,
+    counts: impl Fn(&Record) -> bool,
+) -> Option<(Record, String)> {
     new.addresses.iter().find_map(|held| {
         let other = ledger::read(&target(dir, &path(dir, held))?).ok()??;
         let is_it = |it: &Held| it.space == held.space && it.address() == held.address();
         let uses_it = other.addresses.iter().any(is_it)
-            && !is_related(&other, new)
+            && counts(&other)
             && other.boot_id == new.boot_id
             && kernel::netns_state(&other.network_namespace()) == NetnsState::Alive;
         uses_it.then(|| (other, held.address().to_owned()))

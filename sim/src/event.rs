@@ -213,7 +213,8 @@ pub enum RunEvent {
         /// The addresses that its backup has for other pods than launcher pods.
         of_others: BTreeSet<IpAddr>,
     },
-    /// A pod starts, repeats its ADD or ends, in the address space of the node that runs on while it is skipped.
+    /// A pod starts, repeats its ADD or ends, in the address space of the node that runs on while it is skipped, or in the
+    /// network that probes. A device there counts as a pod.
     PodUses {
         /// Its name, or that of its virtual machine.
         pod: String,
@@ -225,6 +226,8 @@ pub enum RunEvent {
         /// The pod to which the cluster has assigned it.
         pod: String,
     },
+    /// Something follows from a probe.
+    Probed(Probed),
     /// Something happens on the machines of the careless operator.
     Careless(Careless),
     /// A node has got an answer with an earlier revision than one that its call had named.
@@ -253,6 +256,22 @@ pub enum RunEvent {
     ReplicaHolds(ReplicaState),
     /// What the state of the leader says about the cluster, read from its memory.
     LeaderHolds(LeaderState),
+}
+
+/// What follows from a probe.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Probed {
+    /// An abort has ended an allocation, because a device has answered for its address.
+    Aborted {
+        /// The address.
+        address: IpAddr,
+        /// The cluster has reserved it.
+        is_kept_back: bool,
+        /// When the abort began.
+        began: Moment,
+    },
+    /// The address is still reserved, although the pod that has answered for it is reported.
+    StillReserved(String),
 }
 
 /// What was seen after a loss of disks.

@@ -80,6 +80,10 @@ pub struct Plan {
     /// Those machines also have a claim each, whose pod DRANET does not name.
     #[serde(default)]
     pub has_careless_claims: bool,
+    /// Another network probes, and has devices on half of its addresses. So do new pods beside a node that runs on while it is
+    /// skipped.
+    #[serde(default)]
+    pub probes: bool,
     /// After all disks are lost, the procedure forms the next cluster. Otherwise `restore` or `cluster init` does.
     #[serde(default)]
     pub uses_procedure: bool,

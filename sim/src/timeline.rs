@@ -130,6 +130,7 @@ fn describe<'a>(
         RunEvent::CertificateEnded { node, .. } => (node, "loses its certificate".to_owned()),
         RunEvent::RecoveryFinished => ("operator", "has no recovery left to finish".to_owned()),
         RunEvent::RetirementHeard => ("reused", "the retired machine has reported".to_owned()),
+        RunEvent::Probed(what) => ("probe", format!("{what:?}")),
         RunEvent::Careless(what) => ("careless", format!("{what:?}")),
         RunEvent::AnsweredFromThePast { node } => (node, "gets an answer from the past".to_owned()),
         RunEvent::SuccessorReports => ("reused", "the successor reports".to_owned()),

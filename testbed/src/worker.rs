@@ -176,6 +176,17 @@ impl Namespace {
         Ok(Namespace(child))
     }
 
+    /// Runs `ip` in the namespace with these words, and returns its output.
+    ///
+    /// # Errors
+    /// It fails.
+    pub fn ip(&self, words: &str) -> Result<String> {
+        let mut command = Command::new("nsenter");
+        crate::process::output_of(
+            command.arg(format!("--net={}", self.path())).arg("ip").args(words.split(' ')),
+        )
+    }
+
     /// The path of the namespace.
     pub fn path(&self) -> String {
         format!("/proc/{}/ns/net", self.0.id())

@@ -141,7 +141,10 @@ fn facts(space: &str, found: &v1::GetAddressResponse) -> Markup {
         @if let Some(rest) = &found.rest { dt { "Free in" } dd { (roughly(rest.left_ms)) } }
         @if let Some(kept) = &found.reservation {
             dt { "Reserved for" } dd { @if kept.identity.is_empty() { "no pod" } @else { (Text(&kept.identity)) } }
-            @if !kept.note.is_empty() { dt { "Note" } dd { (Text(&kept.note)) } }
+            @if let Some(device) = &kept.responder {
+                dt { "Used by" } dd.mono { (Text(&device.mac)) }
+                dt { "Found" } dd { "by a probe of " (parts::node(device.found_by.as_ref())) ", " (ago(device.wall_ms)) }
+            } @else if !kept.note.is_empty() { dt { "Note" } dd { (Text(&kept.note)) } }
         }
         dt { "Pool" }
         dd {

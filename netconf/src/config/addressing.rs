@@ -16,6 +16,7 @@
 //! | `routes`, `dns`, `resolvConf`, `addresses` | all | copied into the result |
 //! | `args.cni.ips`, `runtimeConfig.ips`, `CNI_ARGS` `IP` | all | requested addresses |
 //! | `identity`, `args.cni.identity`, `liveMigration` | Quorate | which pods get the same addresses |
+//! | `probe` | Quorate | whether the plugin asks the wire for the addresses |
 //! | `lenient`, `wholePrefix`, `allowOffSubnetGateway`, `strict` | Quorate | which bounds and unknown keys are accepted |
 
 use std::collections::BTreeSet;
@@ -24,9 +25,11 @@ use std::net::IpAddr;
 use quorate_proto::limits::{MAX_LIST, MAX_NAME_BYTES, MAX_SLOTS};
 use quorate_proto::v1;
 
+use super::address::{parse_cidr, parse_ip};
 use super::error::Error;
 use super::fields::Fields;
 use super::network::Network;
+use super::probe::Probe;
 use super::range::{MAX_EXCLUDES, Rules};
 use super::remark::Remark;
 use super::requested::{self, Requested};
@@ -50,6 +53,8 @@ pub struct Addressing {
     pub identity: identity::Configured,
     /// `liveMigration`.
     pub live_migration: bool,
+    /// `probe`.
+    pub probe: Probe,
     /// `addresses`.
     pub fixed: Vec<Ip>,
     /// `gateway`. It also applies to stored pools without one.
@@ -102,7 +107,7 @@ impl Addressing {
     /// Parses the remaining keys, and returns all errors together with what could be read. Unknown keys are errors if
     /// `strict` is set, and warnings otherwise.
     pub fn read(network: &mut Network, args: &Args) -> (Addressing, Vec<Error>) {
-        let Network { version, ipam, top, remarks, .. } = network;
+        let Network { version, ipam, top, remarks, add_timeout, .. } = network;
         let mut slots = Slots::default();
         let strict = slots.keep(ipam.flag("strict"));
         slots.context.rules = Rules {
@@ -150,6 +155,7 @@ impl Addressing {
             requested,
             identity: slots.keep(identity),
             live_migration: slots.keep(ipam.flag("liveMigration")),
+            probe: slots.keep(Probe::read(ipam, top)),
             fixed,
             gateway,
             routes,
@@ -158,6 +164,7 @@ impl Addressing {
         };
         let (pod, shares) = (&args.pod_name, addressing.live_migration);
         slots.remarks.extend(identity::migration_warning(pod, &addressing.identity, shares));
+        slots.remarks.extend(addressing.probe.warning(top, *add_timeout));
         ignored_keys::misplaced(top, &mut slots.remarks);
         unknown(ipam, strict, &mut slots);
         if slots.errors.is_empty() {
@@ -184,6 +191,18 @@ impl Addressing {
         } else {
             Ok(())
         }
+    }
+
+    /// The range of the configuration that has an address.
+    pub fn range_of(&self, address: IpAddr) -> Option<&v1::InlineRange> {
+        let choices = self.slots.iter().flat_map(|slot| &slot.choices);
+        choices.filter_map(|choice| choice.choice.as_ref()).find_map(|choice| {
+            let v1::pool_choice::Choice::Range(range) = choice else { return None };
+            let has_it = parse_cidr(&range.cidr)?.contains(&address)
+                && parse_ip(&range.first).is_none_or(|first| first <= address)
+                && parse_ip(&range.last).is_none_or(|last| address <= last);
+            has_it.then_some(range)
+        })
     }
 
     /// The pools and ranges, for messages: slots are joined by `+`, alternatives by `,`.

@@ -48,9 +48,10 @@ pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
 }
 
 /// Keys that only exist in the `ipam` section.
-const OF_SECTION: [&str; 10] = [
+const OF_SECTION: [&str; 11] = [
     "identity",
     "liveMigration",
+    "probe",
     "range",
     "range_start",
     "range_end",

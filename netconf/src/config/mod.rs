@@ -5,7 +5,7 @@
 //!   node-wide defaults of whereabouts; [`settings`]: those of the plugin.
 //! - [`addressing`]: what an ADD requests. [`slots`] has one entry for each address; [`whereabouts`] and
 //!   [`hostlocal`] read the two ways to write a [`range`]; [`requested`]: addresses requested by name;
-//!   `identity`: the name for which they wait.
+//!   `identity`: the name for which they wait; [`probe`]: whether the plugin asks the wire for them.
 //! - `reserved`: gateways and other addresses that pods must not get; [`pool_conflicts`]: warnings where a stored
 //!   pool could hand them out.
 //! - [`result_fields`]: routes, DNS and static addresses; [`prev_result`]: what CHECK and DEL bring back.
@@ -28,6 +28,7 @@ mod network;
 mod pool_choice;
 pub mod pool_conflicts;
 pub mod prev_result;
+pub mod probe;
 pub mod range;
 pub mod remark;
 pub mod requested;

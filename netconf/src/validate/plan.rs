@@ -30,6 +30,8 @@ pub struct Plan {
     pub identity: crate::config::identity::Configured,
     /// `liveMigration`.
     pub live_migration: bool,
+    /// How long a probe waits, if the network has `probe`.
+    pub probe: Option<Duration>,
     /// Time limit of an ADD, if configured.
     pub add: Option<Duration>,
     /// Time limit of a DEL, if configured.
@@ -102,6 +104,7 @@ impl Plan {
             requested: addressing.requested,
             identity: addressing.identity,
             live_migration: addressing.live_migration,
+            probe: addressing.probe.wait,
             add: network.add_timeout,
             del: network.del_timeout,
             node_file: network
@@ -162,6 +165,7 @@ impl Plan {
             "requested": self.requested.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "identity": self.identity.of(""),
             "liveMigration": self.live_migration,
+            "probeMs": self.probe.and_then(|wait| u64::try_from(wait.as_millis()).ok()),
             "addTimeoutMs": u64::try_from(add).unwrap_or(u64::MAX),
             "delTimeoutMs": u64::try_from(del).unwrap_or(u64::MAX),
             "nodeFile": self.node_file,

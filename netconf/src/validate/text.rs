@@ -87,6 +87,16 @@ fn describe(plan: &Plan, text: &mut String) {
     if !dns.domain.is_empty() {
         row(text, "domain", &dns.domain);
     }
+    if let Some(wait) = plan.probe {
+        row(
+            text,
+            "probe",
+            &format!(
+                "asks the wire for each address, and waits {} ms for an answer",
+                wait.as_millis()
+            ),
+        );
+    }
     let (add, del) = plan.timeouts_ms();
     let unless = |set: bool| if set { "" } else { " unless the node file sets another" };
     row(text, "ADD timeout", &format!("{add} ms{}", unless(plan.add.is_some())));

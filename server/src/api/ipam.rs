@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use quorate_proto::limits::MAX_SLOTS;
 use quorate_proto::storage::v1::AgentChecked;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::{resource_claim, v1};
 use quorate_state::access::Standing;
+use quorate_state::command::ProbeAnswer;
 use quorate_state::types::{AttachmentKey, NodeKey};
 use quorate_state::{Done, Refusal, State};
 use tonic::{Request, Status};
@@ -35,7 +37,7 @@ impl Handler for v1::AllocateRequest {
         check_not_retired(edge, call)?;
         let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
         let done = outcome.map_err(|refusal| not_allocated(edge, call, &self, &refusal))?;
-        let Done::Allocated { mut allocation, fresh } = done else {
+        let Done::Allocated { mut allocation, fresh, sources } = done else {
             return Err(status::unexpected(&done));
         };
         if self.slots.iter().any(|slot| slot.choices.len() > 1)
@@ -52,7 +54,8 @@ impl Handler for v1::AllocateRequest {
             allocation = machine.read(|state| state.with_routes_of_pools(&add, &allocation)).into();
         }
         let allocation = Some(view::allocation(&allocation));
-        Ok(v1::AllocateResponse { header, allocation, fresh })
+        let sources = sources.into_iter().map(|it| view::address_source(it).into()).collect();
+        Ok(v1::AllocateResponse { header, allocation, fresh, sources })
     }
 
     async fn receive<RT: Runtime>(edge: &Edge<RT>, request: Request<Self>) -> Reply<Self> {
@@ -122,8 +125,15 @@ impl Handler for v1::AbortRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         check_caller(edge, call, &self.caller, &node_of(&self.attachment)).await?;
+        let answers = parse::each("answers", &self.answers, MAX_SLOTS, command::probe_answer)?;
         let (header, done) = edge.write(Command::Abort(self), call).await?;
-        Ok(v1::AbortResponse { header, released: released(done)? })
+        // From the state, so that a repeated abort gets the same answer.
+        let is_kept_back = |it: &&ProbeAnswer| {
+            edge.replica.machine.read(|state| state.has_answered(&it.space, it.address))
+        };
+        let kept_back =
+            answers.iter().filter(is_kept_back).map(|it| it.address.to_string()).collect();
+        Ok(v1::AbortResponse { header, released: released(done)?, kept_back })
     }
 }
 

@@ -85,6 +85,7 @@ fn drop_fields_of_fourth(command: &mut storage::command::Command) {
     use storage::command::Command;
     match command {
         Command::Allocate(request) => request.bridge_is_gateway = false,
+        Command::Abort(request) => request.answers.clear(),
         Command::Report(request) => {
             (request.began, request.has_running_pods) = (None, None);
             for record in request.claims.iter_mut().chain(&mut request.foreign) {

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use prost::Message;
 use quorate_proto::limits::MAX_TEXT_BYTES;
+use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::storage::v1::{self as storage, command};
 use quorate_proto::v1;
-use quorate_state::command::{Allocate, PoolChoice, PoolSpec};
+use quorate_state::command::{Allocate, PoolChoice, PoolSpec, ProbeAnswer, Release};
 use quorate_state::outcome::Event;
 use quorate_state::types::PoolKey;
 use quorate_state::{At, Changes, Command, Done, Key, Outcome, Record, Refusal, State};
@@ -84,6 +85,7 @@ impl Decision<'_> {
         let first = match (command, call) {
             _ if !records_all(self.state) => None,
             (Some(command::Command::Allocate(request)), _) => self.refused_add(request),
+            (Some(command::Command::Abort(_)), _) => self.answered_add(),
             (Some(command::Command::Note(result)), Some(call)) => {
                 Some(self.operation(call, result))
             }
@@ -160,6 +162,28 @@ impl Decision<'_> {
             pools: self.refusing_pools().into_iter().map(|pool| pool.name).collect(),
             refused: Some(v1::RefusedAdd { reason, message, slots, requested }),
             ..v1::Event::default()
+        })
+    }
+
+    /// An ADD that the plugin has given up, because a device has answered its probe.
+    fn answered_add(&self) -> Option<v1::Event> {
+        let Command::Abort(Release { answers, .. }) = self.command else { return None };
+        let of_answer = |answer: &ProbeAnswer| {
+            self.changes.events.iter().find(|it| it.address == answer.address)
+        };
+        let first = answers.iter().find_map(of_answer)?;
+        let all = answers.iter().filter(|it| of_answer(it).is_some());
+        let message =
+            Vec::from_iter(all.map(|it| format!("{} answers for {}", it.mac, it.address)))
+                .join(", ");
+        Some(v1::Event {
+            kind: v1::EventKind::Refused.into(),
+            refused: Some(v1::RefusedAdd {
+                reason: ADDRESS_ANSWERS.to_owned(),
+                message,
+                ..Default::default()
+            }),
+            ..self.of_address(first)
         })
     }
 

@@ -11,7 +11,7 @@ use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::access::AccessCommand;
 use quorate_state::command::{
     Allocate, Collect, Command, DeclaredPool, InlineRange, NodeReport, PoolChoice, PoolSpec,
-    Release, ReportedAddress, ReportedAttachment, ReservationSpec, Slot,
+    ProbeAnswer, Release, ReportedAddress, ReportedAttachment, ReservationSpec, Slot,
 };
 use quorate_state::types::{
     AddressKey, AttachmentKey, Dns, Kept, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp,
@@ -208,6 +208,7 @@ fn release(request: &v1::ReleaseRequest) -> Result<Release, Malformed> {
         spooled: request.spooled,
         boot_id: optional_name("boot_id", &request.boot_id)?,
         previous,
+        answers: Vec::new(),
     })
 }
 
@@ -229,6 +230,22 @@ fn abort(request: &v1::AbortRequest) -> Result<Release, Malformed> {
         spooled: request.spooled,
         boot_id: optional_name("boot_id", &request.boot_id)?,
         previous: Vec::new(),
+        answers: parse::each("answers", &request.answers, MAX_SLOTS, probe_answer)?,
+    })
+}
+
+/// What a device has answered to a probe.
+pub fn probe_answer(
+    field: &dyn Display,
+    answer: &v1::ProbeAnswer,
+) -> Result<ProbeAnswer, Malformed> {
+    Ok(ProbeAnswer {
+        space: parse::space(format_args!("{field}.space"), &answer.space)?,
+        address: parse::address(format_args!("{field}.address"), &answer.address)?,
+        mac: parse::mac(format_args!("{field}.mac"), &answer.mac)?,
+        is_new: answer.is_new,
+        first: parse::optional_address(format_args!("{field}.first"), &answer.first)?,
+        last: parse::optional_address(format_args!("{field}.last"), &answer.last)?,
     })
 }
 

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_proto::limits::{MAX_EPOCH, MAX_NAME_BYTES, MAX_SPACE_BYTES, MAX_TEXT_BYTES};
+use quorate_proto::mac::{InvalidMac, Mac};
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 use quorate_state::record::{Basis, Point};
@@ -87,6 +88,11 @@ pub fn address(field: impl Display, value: &str) -> Result<IpAddr, Malformed> {
     value.parse().map_err(|e: std::net::AddrParseError| {
         Malformed::new(field, value, format!("{e}; write it as 10.0.0.7 or fd00::7"))
     })
+}
+
+/// A MAC address.
+pub fn mac(field: impl Display, value: &str) -> Result<Mac, Malformed> {
+    value.parse().map_err(|error: InvalidMac| Malformed::new(field, value, error.to_string()))
 }
 
 /// An optional address.

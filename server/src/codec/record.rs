@@ -7,7 +7,7 @@ use prost::Message;
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::command::ReservationSpec;
 use quorate_state::record::{
-    AskedRange, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation, Waiter,
+    AskedRange, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation, Responder, Waiter,
 };
 use quorate_state::types::{ClusterTime, Revision, Stamp};
 use quorate_state::{Key, Packed, Record};
@@ -161,8 +161,17 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                     .kept_for
                     .map(|it| parse::node("kept_for", &Some(it)))
                     .transpose()?,
+                responder: message.responder.as_ref().map(responder).transpose()?,
             }))
         }
+    })
+}
+
+fn responder(message: &v1::Responder) -> Result<Responder, Malformed> {
+    Ok(Responder {
+        mac: parse::mac("responder.mac", &message.mac)?,
+        found_by: parse::node("responder.found_by", &message.found_by)?,
+        wall_ms: message.wall_ms,
     })
 }
 
@@ -306,6 +315,11 @@ mod tests {
         let record = Record::Reservation(Arc::new(Reservation {
             spec,
             revision: Revision::default(),
+            responder: Some(Responder {
+                mac: "02:00:5e:10:00:01".parse().unwrap(),
+                found_by: NodeKey { cluster: "west".into(), name: "b".into() },
+                wall_ms: 7,
+            }),
             kept_for,
         }));
         assert_eq!(decode(&key, &encode(&record)).unwrap(), record);

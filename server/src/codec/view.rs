@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec};
-use quorate_state::outcome::{Event, EventKind};
+use quorate_state::outcome::{AddressSource, Event, EventKind};
 use quorate_state::record::{
     Allocation, Assigned, Basis, Cooling, Origin, Point, Pool, Reservation,
 };
@@ -192,6 +192,11 @@ pub fn reservation(reservation: &Reservation) -> v1::Reservation {
     v1::Reservation {
         revision: Some(revision(reservation.revision)),
         kept_for: reservation.kept_for.as_ref().map(node),
+        responder: reservation.responder.as_ref().map(|it| v1::Responder {
+            mac: it.mac.to_string(),
+            found_by: Some(node(&it.found_by)),
+            wall_ms: it.wall_ms,
+        }),
         ..reservation_spec(&reservation.spec)
     }
 }
@@ -207,6 +212,16 @@ pub fn reservation_spec(spec: &ReservationSpec) -> v1::Reservation {
         note: note.clone(),
         revision: None,
         kept_for: None,
+        responder: None,
+    }
+}
+
+/// How a pod came by an address.
+pub fn address_source(source: AddressSource) -> v1::AddressSource {
+    match source {
+        AddressSource::New => v1::AddressSource::New,
+        AddressSource::Own => v1::AddressSource::Own,
+        AddressSource::Migration => v1::AddressSource::Migration,
     }
 }
 

@@ -63,6 +63,14 @@ pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
             pools.iter().map(|(key, counters, usage)| (labels(Some(key)), value(counters, usage)));
         gauges(encoder, name, help, series)?;
     }
+    let answered =
+        keys.iter().map(|key| (labels(Some(key)), machine.read(|state| state.answered_in(key))));
+    gauges(
+        encoder,
+        "pool_answered",
+        "Addresses that are reserved because a device has answered a probe",
+        answered,
+    )?;
     let parents: Vec<_> = keys
         .iter()
         .filter_map(|key| Some((key, machine.read(|state| state.subnet_counts(key))?)))

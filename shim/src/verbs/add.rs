@@ -1,6 +1,7 @@
 //! ADD: gets addresses that a majority has committed, records them on the node, then prints them.
 
 mod checks;
+mod wire;
 
 use std::fs::File;
 use std::io;
@@ -85,6 +86,7 @@ pub(super) async fn run(
         deadline: invocation.deadline(budget),
         is_cut_short,
         version,
+        netns: netns.path.clone(),
         addressing,
         pools,
         set_by_driver,
@@ -128,6 +130,8 @@ struct Call {
     /// Whether the breaker reduced the time limit.
     is_cut_short: bool,
     version: Version,
+    /// Path of the pod's network namespace.
+    netns: String,
     addressing: Addressing,
     /// The requested pools and ranges, for messages.
     pools: String,
@@ -221,16 +225,20 @@ impl Call {
             self.check_with_ledger(earlier, &session.boot_id, &allocation)?;
         }
         summary.addresses = allocation.addresses.iter().map(|held| held.cidr.clone()).collect();
-        for warning in
-            allocation.addresses.iter().filter_map(|a| self.addressing.warning_of_given(a))
-        {
-            tracing::warn!("{warning}");
-            summary.degraded_reason = "CONFIG_WARNING";
-        }
+        self.warn_of_given(&allocation, summary);
         if fresh && let Err(failure) = self.check_unused(session, &allocation).await {
             drop(begun);
-            self.undo(session).await;
+            self.undo(session, &[]).await;
             return Err(failure);
+        }
+        // Without a record the plugin has not printed these addresses, even if an earlier run has got them.
+        if earlier.is_none()
+            && let answers @ [_, ..] =
+                &self.ask_wire(session, &allocation, &response.sources, summary).await[..]
+        {
+            drop(begun);
+            let kept_back = if fresh { self.undo(session, answers).await } else { None };
+            return Err(self.answered_failure(answers, kept_back.as_deref()));
         }
         let was_expected = ledger::is_expected(&session.dir, &self.attachment);
         let (new, tables_lock) = match self.new_result(session, &allocation) {
@@ -255,11 +263,20 @@ impl Call {
         };
         match outcome {
             Ok(_) => drop(deliver::all(session, DELIVERY).await),
-            Err(_) if fresh => self.undo(session).await,
+            Err(_) if fresh => drop(self.undo(session, &[]).await),
             // The record may have this stamp now. After a recovery, an abort would then release addresses in use.
             Err(_) => {}
         }
         outcome
+    }
+
+    fn warn_of_given(&self, allocation: &v1::Allocation, summary: &mut CallSummary) {
+        for warning in
+            allocation.addresses.iter().filter_map(|a| self.addressing.warning_of_given(a))
+        {
+            tracing::warn!("{warning}");
+            summary.degraded_reason = "CONFIG_WARNING";
+        }
     }
 }
 
@@ -512,8 +529,13 @@ impl Call {
         }
     }
 
-    /// Releases the addresses that this ADD has assigned and cannot use.
-    async fn undo(&self, session: &mut Session) {
+    /// Releases the addresses that this ADD has assigned and cannot use. Returns those of `answers` that the cluster keeps
+    /// back, if it has answered.
+    async fn undo(
+        &self,
+        session: &mut Session,
+        answers: &[v1::ProbeAnswer],
+    ) -> Option<Vec<String>> {
         if self.is_claim() {
             // See `Record::must_go_before_release`.
             self.forget(session);
@@ -528,11 +550,12 @@ impl Call {
                     stamp: Some(stamp),
                     spooled: false,
                     boot_id: boot_id.clone(),
+                    answers: answers.to_vec(),
                 };
                 client.abort(request, left).await
             })
             .await;
-        let forget = match answer {
+        let forget = match &answer {
             Ok(response) => !response.released.is_empty(),
             Err(error) => {
                 tracing::warn!(%error, "cannot deliver the abort of this ADD; spooling it");
@@ -543,5 +566,6 @@ impl Call {
         if forget {
             self.forget(session);
         }
+        answer.ok().map(|response| response.kept_back)
     }
 }

@@ -14,12 +14,14 @@
 //! - `holdings`: the state of the replicas, for the judge.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use quorate_proto::mac::Mac;
 use quorate_server::raft::replica::{Leading, Replica};
 use quorate_server::types::Durable;
 
@@ -84,6 +86,8 @@ struct Shared {
     called_with_pods: Mutex<Option<String>>,
     /// What whereabouts reads and writes.
     objects: Mutex<Objects>,
+    /// The addresses for which something answers a probe.
+    devices: Mutex<BTreeMap<IpAddr, Mac>>,
     /// The operator of the takeovers is at work.
     is_moving: AtomicBool,
     /// How far the drain of the network with racks is.
@@ -147,6 +151,7 @@ impl Cluster {
             holds_adds: AtomicBool::default(),
             called_with_pods: Mutex::default(),
             objects: Mutex::new(Objects::new(plan.whereabouts.map_or(0, |one| one.addresses))),
+            devices: Mutex::default(),
             is_moving: AtomicBool::default(),
             drain: Mutex::default(),
             membership_locked: Mutex::default(),
@@ -157,6 +162,11 @@ impl Cluster {
         }
         cluster.net().set_usual(cluster.quality());
         cluster
+    }
+
+    /// The addresses for which something answers a probe.
+    pub(crate) fn devices(&self) -> MutexGuard<'_, BTreeMap<IpAddr, Mac>> {
+        self.0.devices.lock()
     }
 
     /// Records an event.

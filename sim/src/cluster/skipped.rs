@@ -1,6 +1,6 @@
 //! A node runs on without its agent, so the recovery after a restore skips it. Half of its pods have ended since the backup,
 //! and pods of a second node have their addresses. All of them come back, during the recovery and after it. The node has also
-//! started pods that the backup lacks.
+//! started pods that the backup lacks. If the plan probes, these answer when new pods get their addresses.
 //!
 //! At last its agent starts, and an operator releases the address of a running pod by force. The two nodes have an address
 //! space of their own, since the other judges count on an agent.
@@ -9,6 +9,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
+use quorate_proto::mac::Mac;
+use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::ipam_client::IpamClient;
@@ -19,7 +21,7 @@ use tonic::Status;
 
 use super::operator::{GaveUp, PATIENCE, PAUSE, timed};
 use super::{Cluster, Crash};
-use crate::event::{Attachment, RunEvent};
+use crate::event::{Attachment, Probed, RunEvent};
 use crate::network::Wire;
 use crate::node::plugin::CniCall;
 use crate::node::{Node, Role};
@@ -45,9 +47,10 @@ const WAITS: &str = "skipped node: an ADD waits for the recovery";
 const DISPUTED: &str = "skipped node: a repeated ADD is refused for a conflict";
 const UNKNOWN: &str = "skipped node: pods start while its own are unknown";
 const PROTECTED: &str = "skipped node: a report undoes an operator's release";
+const ANSWERED: &str = "skipped node: its pod answers a probe";
 
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 5] = [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED];
+pub(crate) const STEPS: [&str; 6] = [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED, ANSWERED];
 
 /// How a pod comes back.
 #[derive(Clone, Copy)]
@@ -170,6 +173,9 @@ impl SkippedNode {
         }
         self.add_all().await?;
         self.start_new_pods().await?;
+        if cluster.plan().probes {
+            self.start_probing_pods().await;
+        }
         self.end_conflicts().await?;
         self.release_by_force().await
     }
@@ -195,10 +201,46 @@ impl SkippedNode {
         Ok(())
     }
 
+    /// Fills a range that has the addresses of the late pods. Only the probe keeps the new pods from these.
+    async fn start_probing_pods(&mut self) {
+        let late = self.late.iter().filter_map(|pod| pod.address);
+        self.cluster.devices().extend(late.map(|address| (address, Mac::default())));
+        let ipam = json!({"space": SILENT, "range": "10.99.0.7-10.99.0.10/24", "probe": true});
+        for at in 30..36 {
+            let mut pod = Pod::new(&self.rival, at, Return::Repeated);
+            let (attachment, names) = pod.sandbox();
+            self.rival.start_sandbox(&attachment.container, &names);
+            let call = CniCall { config: json!({"ipam": ipam}), pod: names, ..CniCall::default() };
+            match self.rival.add(&attachment, call).await {
+                Ok(_) if self.rival.has_skipped_probe(&attachment.container) => {}
+                Ok(mut addresses) => pod.uses(addresses.pop_first()),
+                Err(ADDRESS_ANSWERS) => self.cluster.record_step(ANSWERED),
+                Err(_) => {}
+            }
+            self.rivals.push(pod);
+        }
+    }
+
+    /// After the silent node has reported, no reservation of a probe may be left.
+    async fn check_reservations(&self) -> Result<(), GaveUp> {
+        let request = v1::ListReservationsRequest { space: SILENT.into(), ..Default::default() };
+        let list = async |wire| {
+            AdminClient::new(wire).list_reservations(timed(request.clone(), PATIENCE)).await
+        };
+        for left in self.cluster.repeat("list reservations", list).await?.into_inner().reservations
+        {
+            self.cluster.record(RunEvent::Probed(Probed::StillReserved(left.first)));
+        }
+        Ok(())
+    }
+
     /// The silent node reports. An operator then releases a late pod's address, which its next report must protect again.
     async fn release_by_force(&self) -> Result<(), GaveUp> {
         let Some(pod) = self.late.first() else { return Ok(()) };
         report(&self.silent).await;
+        if self.cluster.plan().probes {
+            self.check_reservations().await?;
+        }
         let (attachment, address) = (Some(to_wire(&pod.sandbox().0)), pod.address);
         let release = async |wire: Wire| {
             let request = v1::GetAttachmentRequest { caller: None, attachment: attachment.clone() };

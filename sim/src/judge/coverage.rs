@@ -13,7 +13,7 @@ use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEve
 use crate::faults::FaultKind;
 use crate::node::{calls, plugin, rounds};
 use crate::pods::racks::BRIDGED;
-use crate::pods::{blue, claims, controller, dranet, kubelet};
+use crate::pods::{blue, claims, controller, dranet, kubelet, lan};
 
 /// Answers and events that a campaign must have seen: if one of them never happened, its handling was not tested.
 const REQUIRED: [&str; 23] = [
@@ -144,6 +144,7 @@ impl Coverage {
             .chain(deleted::STEPS)
             .chain(racks::STEPS)
             .chain(skipped::STEPS)
+            .chain(lan::STEPS)
             .chain(careless::STEPS)
             .chain(members::STEPS)
             .chain([BRIDGED, POD_AT_GATEWAY, kubelet::RETRIED_AFTER_RENAME])

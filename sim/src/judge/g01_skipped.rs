@@ -1,4 +1,5 @@
-//! G1 and G3 for a node that runs on while a recovery skips it.
+//! G1 and G3 for addresses that the cluster does not know: those of a node that runs on while a recovery skips it, and those of
+//! other devices.
 
 use std::collections::BTreeMap;
 

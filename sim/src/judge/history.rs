@@ -215,6 +215,7 @@ impl RunHistory {
             | RunEvent::PodUses { .. }
             | RunEvent::AssignedInUse { .. }
             | RunEvent::Careless(_)
+            | RunEvent::Probed(_)
             | RunEvent::AnsweredFromThePast { .. }
             | RunEvent::PodOnBridge { .. }
             | RunEvent::AssignedOnBridge(_)

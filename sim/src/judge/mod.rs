@@ -10,7 +10,7 @@
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_neighbours` to `g18_replaced`, `cool_down`, `one_sandbox`, `liveness`: the checks.
+//! - `g01_neighbours` to `g18_replaced`, `cool_down`, `one_sandbox`, `probes`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -45,6 +45,7 @@ mod liveness;
 mod one_sandbox;
 mod outage;
 mod ownership;
+mod probes;
 #[cfg(test)]
 mod tests;
 
@@ -53,7 +54,7 @@ use history::RunHistory;
 /// A broken guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// `G1` to `G18`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
+    /// `G1` to `G18`, `cool-down`, `one-sandbox`, `probe` or `liveness`; `panicked` if a replica panicked.
     pub guarantee: &'static str,
     /// When it showed.
     pub at: Moment,
@@ -89,6 +90,9 @@ pub fn promise(guarantee: &str) -> &'static str {
         }
         "cool-down" => "a released address cools down for a while before another owner gets it",
         "one-sandbox" => "only the newest sandbox of a pod interface owns addresses",
+        "probe" => {
+            "an address for which another device has answered is kept back, until a report explains the answer"
+        }
         "liveness" => {
             "once all faults are over, every replica serves and every new container gets an address"
         }
@@ -107,6 +111,7 @@ pub struct Judge {
     neighbours: g01_neighbours::Neighbours,
     limits: g16_limited::Limits,
     records: g17_recorded::Records,
+    answers: probes::Answers,
     /// Findings for [`Judge::finish`]: `observe` returns at most one for each event.
     more: Vec<Finding>,
 }
@@ -135,6 +140,7 @@ impl Judge {
         self.more.extend(self.silences.observe(event));
         self.more.extend(self.records.observe(event));
         self.more.extend(self.users.observe(event));
+        self.more.extend(self.answers.observe(event));
         self.more.extend(self.neighbours.observe(event));
         self.more.extend(self.limits.observe(&self.history, event));
         if event.kind == RunEvent::AllDisksLost {

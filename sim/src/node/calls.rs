@@ -17,8 +17,9 @@ use super::process::Process;
 use super::transport::{self, error_of, of_read};
 use super::{Node, Role};
 use crate::cluster::operator::{revision as revision_of, timed};
-use crate::event::{Action, Answer, Attachment, CallId, RunEvent};
+use crate::event::{Action, Answer, Attachment, CallId, Moment, Probed, RunEvent};
 use crate::event_log::EventLog;
+use crate::pods::lan;
 use crate::runtime::world;
 use crate::wire::{from_wire, given_rows, revision, without_prefix};
 
@@ -221,6 +222,21 @@ impl Connection {
         }
     }
 
+    /// Records what an abort has done about an address for which a device has answered.
+    fn end_probe(&self, address: &String, began: Moment, answer: Option<&v1::AbortResponse>) {
+        let node = self.node();
+        let Some(answer) = answer else { return node.note(lan::ABORT_FAILED) };
+        let is_kept_back = answer.kept_back.contains(address);
+        if let (true, Ok(address)) = (answer.released.contains(address), address.parse()) {
+            node.record(RunEvent::Probed(Probed::Aborted { address, is_kept_back, began }));
+            node.note(match is_kept_back {
+                true if node.cluster().has_lost_disks() => lan::KEPT_BACK_AFTER_LOSS,
+                true => lan::KEPT_BACK,
+                false => lan::BEYOND_LIMIT,
+            });
+        }
+    }
+
     fn listed(
         &self,
         request: &v1::ListAttachmentsRequest,
@@ -319,8 +335,12 @@ impl Replicas for Connection {
 
     fn abort(&self, request: v1::AbortRequest, budget: Duration) -> Reply<'_, v1::AbortResponse> {
         Box::pin(async move {
-            let call = self.begin_abort(&request);
+            let (call, began) = (self.begin_abort(&request), world::now());
             let answer = send!(self.abort(pinned request, budget));
+            request
+                .answers
+                .iter()
+                .for_each(|it| self.end_probe(&it.address, began, answer.as_ref().ok()));
             call.end(answer.as_ref().map_or_else(failed, |it| released(&it.released, &it.header)));
             answer
         })

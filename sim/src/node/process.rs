@@ -11,6 +11,7 @@ use quorate_shim::clock::Instant;
 use quorate_shim::host::{Host, Pending};
 use quorate_shim::kernel::{NetnsLocation, NetnsState};
 use quorate_shim::notice::Notice;
+use quorate_shim::probe;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Node;
@@ -57,6 +58,11 @@ impl BootClock {
 }
 
 impl Node {
+    /// Whether the plugin has given a container its addresses without the probe that its network asks for.
+    pub(crate) fn has_skipped_probe(&self, container: &str) -> bool {
+        self.state().unprobed.contains(container)
+    }
+
     pub(super) fn boot_ns(&self) -> u64 {
         self.with_boot(|boot| boot.clock.read()).unwrap_or(0)
     }
@@ -163,7 +169,20 @@ impl Host for Process {
         self.plugin.as_ref().is_some_and(PluginRun::end_with_parent)
     }
 
+    fn probe<'a>(&'a self, request: &'a probe::Request) -> Pending<'a, Vec<probe::Answer>> {
+        Box::pin(async move {
+            let Some(wait) = request.settings.wait else { return Vec::new() };
+            self.sleep_until(self.now() + wait).await;
+            let devices = self.node.cluster().devices();
+            let answer = |&address| Some(probe::Answer { address, mac: *devices.get(&address)? });
+            request.addresses.iter().filter_map(answer).collect()
+        })
+    }
+
     fn notify_agent(&self, notice: &Notice) {
+        if notice.reason == probe::PROBE_SKIPPED {
+            self.node.state().unprobed.insert(notice.container_id.clone());
+        }
         if let Some(running) = self.node.agent() {
             running.agent.on_notice(notice);
         }

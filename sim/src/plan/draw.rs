@@ -57,6 +57,7 @@ impl Plan {
             deletes_nodes: false,
             has_careless_operator: false,
             has_careless_claims: false,
+            probes: false,
             uses_procedure: false,
             saves_settings: false,
             losses: 0,
@@ -280,6 +281,7 @@ impl Plan {
         self.add_procedure(rng);
         self.add_changes_of_racks(rng);
         self.has_careless_claims = self.has_careless_operator && rng.random_bool(0.5);
+        self.probes = rng.random_bool(if self.skips_running_node { 0.8 } else { 0.3 });
     }
 
     /// They need cluster version 4 from the start.

@@ -260,6 +260,7 @@ pub(super) fn sandbox(node: &Node, pod: &Pod) -> Attachment {
         Network::Storage => NETWORK,
         Network::Blue => whereabouts::NETWORK,
         Network::Racks => "racks",
+        Network::Lan => "lan",
     });
     let ifname = if pod.is_renamed { RENAMED } else { IFNAME }.to_owned();
     Attachment { node: node.name(), network, container, ifname }

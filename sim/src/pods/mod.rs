@@ -3,6 +3,7 @@
 //! - `kubelet`: pods that start, fail, run and end; [`controller`]: StatefulSets and virtual machines.
 //! - `networks`: the configurations that the plugin gets.
 //! - `blue`: pods of the network that begins with whereabouts; `racks`: those of the network with racks.
+//! - `lan`: pods that probe, among other devices.
 //! - `claims`: pods with claims; `dranet`: the calls of the agent for them.
 
 pub(crate) mod blue;
@@ -10,6 +11,7 @@ pub(crate) mod claims;
 pub mod controller;
 pub(crate) mod dranet;
 pub(crate) mod kubelet;
+pub(crate) mod lan;
 mod networks;
 pub(crate) mod racks;
 
@@ -27,6 +29,9 @@ pub(crate) const NETWORK: &str = "storage";
 /// Creates the nodes of the plan, and boots them.
 pub fn start(cluster: &Cluster) {
     let plan = cluster.plan();
+    if plan.probes {
+        lan::plug_in_devices(cluster);
+    }
     for at in 0..plan.nodes + usize::from(plan.whereabouts.is_some()) {
         let role = if at < plan.nodes { Role::Worker } else { Role::Spare };
         let node = Node::new(
@@ -59,6 +64,9 @@ pub(crate) fn start_on(node: &Node) {
     // A cluster that has lost the parent would let any node have that range.
     if plan.racks.and_then(excluded).is_some() && plan.disaster.is_none() {
         node.add_place(racks::ask_like_subnet(node.clone()));
+    }
+    if plan.probes {
+        node.add_place(lan::run(node.clone()));
     }
     if let Some(claims) = plan.claims {
         claims::start(node, claims.pods);

@@ -36,6 +36,8 @@ pub enum Network {
     Blue,
     /// Its pods name pools with limits.
     Racks,
+    /// Its pods probe.
+    Lan,
 }
 
 impl Pod {
@@ -51,6 +53,7 @@ impl Pod {
         };
         ipam["type"] = json!("quorate");
         ipam["liveMigration"] = json!(!plan.no_live_migration);
+        ipam["probe"] = json!(self.network == Network::Lan);
         if let Some(identity) = &self.names.identity {
             ipam["identity"] = json!(identity);
         }
@@ -74,6 +77,7 @@ impl Pod {
             Network::Storage => of_plan.collect(),
             Network::Blue => vec![whereabouts::CIDR.to_owned()],
             Network::Racks => self.slots.clone(),
+            Network::Lan => vec![super::lan::RANGE.to_string()],
         }
     }
 }

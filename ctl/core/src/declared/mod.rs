@@ -188,6 +188,8 @@ pub struct ReservationEntry {
     note: Given<String>,
     #[schemars(skip)]
     _revision: Ignored,
+    #[schemars(skip)]
+    _responder: Ignored,
 }
 
 impl From<PoolEntry> for v1::PoolSpec {

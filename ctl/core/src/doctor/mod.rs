@@ -8,6 +8,7 @@ mod enrolment;
 mod nodes;
 mod placement;
 mod pools;
+mod probes;
 mod replicas;
 pub mod survey;
 
@@ -31,7 +32,6 @@ pub fn diagnose(survey: &Survey) -> Diagnosis {
         duplicates::check,
         replicas::backups,
     ];
-    Diagnosis::new(
-        checks.iter().map(|check| check(survey)).chain(controllers::check(survey)).collect(),
-    )
+    let optional = [probes::check(survey), controllers::check(survey)].into_iter().flatten();
+    Diagnosis::new(checks.iter().map(|check| check(survey)).chain(optional).collect())
 }

@@ -50,6 +50,8 @@ pub struct Survey {
     pub duplicates: Option<Duplicates>,
     /// The reservations for conflicts from before cluster version 4. Read only from that version on, and outside a recovery.
     pub old_conflicts: Vec<v1::Reservation>,
+    /// The reservations that probes have made.
+    pub(crate) answered: Vec<v1::Reservation>,
     /// Of all spaces.
     pub pools: Option<Vec<v1::PoolStatus>>,
     /// Empty until [`Survey::read_subnets`] is called.
@@ -108,7 +110,7 @@ impl Survey {
                     .any(|one| one.ledger_differences > 0 && one.checked_incarnation.is_empty());
             let found = survey.keep(query::duplicates(session).await);
             survey.duplicates = found.filter(|found| all_look || found.count > 0);
-            survey.read_old_conflicts(session).await;
+            survey.read_reservations(session).await;
         }
         let session = &survey.session(session);
         survey.pools = survey.keep(spaces::pools(session, "", session.budget()).await);
@@ -130,15 +132,15 @@ impl Survey {
         survey
     }
 
-    async fn read_old_conflicts(&mut self, session: &Session) {
-        if self.statuses().all(|it| it.cluster_version < query::RECORDING_VERSION)
-            || self.statuses().any(|it| it.recovering)
-        {
+    async fn read_reservations(&mut self, session: &Session) {
+        if self.statuses().all(|it| it.cluster_version < query::RECORDING_VERSION) {
             return;
         }
         let all = query::reservations(session, "", true).await;
-        self.old_conflicts = self.keep(all).unwrap_or_default();
-        self.old_conflicts.retain(|it| quorate_proto::is_conflict_note(&it.note));
+        let all = self.keep(all).unwrap_or_default().into_iter();
+        (self.answered, self.old_conflicts) = all.partition(|it| it.responder.is_some());
+        let is_recovering = self.statuses().any(|it| it.recovering);
+        self.old_conflicts.retain(|it| !is_recovering && quorate_proto::is_conflict_note(&it.note));
     }
 
     /// A session whose reads are stale if there is no leader.

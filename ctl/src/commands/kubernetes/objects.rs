@@ -68,7 +68,9 @@ impl Verb for Objects {
             return Err(Error::NoSuchSpace(space));
         }
         // An object would bring such a reservation back after its cause has ended.
-        reservations.retain(|one| !is_conflict_note(&one.note) && one.kept_for.is_none());
+        reservations.retain(|one| {
+            !is_conflict_note(&one.note) && one.kept_for.is_none() && one.responder.is_none()
+        });
         // With --endpoints, the kubeconfig may be that of another cluster.
         let [old_reservations, old_pools] = match self.all || !options.endpoints.is_empty() {
             true => Default::default(),

@@ -1,7 +1,8 @@
 //! Reservations.
 
 use quorate_ctl_core::output::{Cell, Column, Row};
-use quorate_ctl_core::view::parts::{Revision, shown, some};
+use quorate_ctl_core::time;
+use quorate_ctl_core::view::parts::{NodeName, Revision, shown, some};
 use quorate_proto::v1;
 use quorate_text::view::{Style, Value, View, fields};
 use quorate_text::words::escape;
@@ -18,6 +19,32 @@ pub(crate) struct Reservation {
     identity: Option<String>,
     note: Option<String>,
     revision: Option<Revision>,
+    /// Left out unless a probe has made it, so that earlier releases can apply a saved list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    responder: Option<Responder>,
+}
+
+/// The device that has answered a probe.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Responder {
+    mac: String,
+    found_by: NodeName,
+    found_at: Option<String>,
+    #[serde(skip)]
+    wall_ms: u64,
+}
+
+impl From<v1::Responder> for Responder {
+    fn from(v1::Responder { mac, found_by, wall_ms }: v1::Responder) -> Responder {
+        let v1::Node { cluster, name } = found_by.unwrap_or_default();
+        Responder {
+            mac,
+            found_by: NodeName { cluster, name },
+            found_at: time::rfc3339(wall_ms),
+            wall_ms,
+        }
+    }
 }
 
 impl From<v1::Reservation> for Reservation {
@@ -30,6 +57,7 @@ impl From<v1::Reservation> for Reservation {
             identity: some(reservation.identity),
             note: some(reservation.note),
             revision: reservation.revision.map(Revision::from),
+            responder: reservation.responder.map(Responder::from),
         }
     }
 }
@@ -41,11 +69,19 @@ impl Reservation {
 
     /// Rows for the table of an address.
     pub(crate) fn rows(&self) -> [(&'static str, Value); 3] {
-        [
-            ("Reserved", self.range().into()),
-            ("Reserved for", self.owner().into()),
-            ("Note", shown(self.note.as_ref()).into()),
-        ]
+        let why = match &self.responder {
+            Some(Responder { mac, found_by, wall_ms, .. }) => (
+                "Used by",
+                format!(
+                    "{}, which answered a probe of {found_by} at {}",
+                    escape(mac),
+                    time::local(*wall_ms)
+                )
+                .into(),
+            ),
+            None => ("Note", shown(self.note.as_ref()).into()),
+        };
+        [("Reserved", self.range().into()), ("Reserved for", self.owner().into()), why]
     }
 
     fn owner(&self) -> String {

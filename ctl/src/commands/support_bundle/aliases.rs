@@ -18,6 +18,7 @@ const FIXED: &[&str] = &[
     "changedAt",
     "check",
     "digest",
+    "foundAt",
     "kind",
     "lastContact",
     "method",

@@ -17,7 +17,7 @@ use crate::model::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::model::placement::{Labels, PerNode, Placement};
 use crate::model::plan::Plan;
 use crate::model::record::{
-    Basis, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation,
+    Basis, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation, Responder,
 };
 use crate::model::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, NodeKey, Order, PoolKey, Revision, Route, Stamp,
@@ -459,11 +459,14 @@ impl Bytes {
     }
 
     fn reservation(&mut self, reservation: &Reservation) -> &mut Bytes {
-        let Reservation { spec, revision, kept_for } = reservation;
+        let Reservation { spec, revision, kept_for, responder } = reservation;
         self.reservation_spec(spec).revision(*revision);
-        // Without a node, the digest is that of earlier releases.
+        // Without these fields, the digest is that of earlier releases.
         if let Some(node) = kept_for {
             self.node_key(node);
+        }
+        if let Some(Responder { mac, found_by, wall_ms }) = responder {
+            self.text(&mac.to_string()).node_key(found_by).number(*wall_ms);
         }
         self
     }

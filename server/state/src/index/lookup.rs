@@ -241,6 +241,17 @@ impl State {
         self.family_index(space, Family::of(address))?.reservation_over(number(address))
     }
 
+    /// Whether a probe has reserved an address.
+    pub fn has_answered(&self, space: &str, address: IpAddr) -> bool {
+        self.spaces.get(space).is_some_and(|space| space.answered.contains_key(&address))
+    }
+
+    /// Number of the addresses in a pool's range that probes have reserved.
+    pub fn answered_in(&self, pool: &PoolKey) -> u64 {
+        let found = self.pools.get(pool).zip(self.spaces.get(&pool.space));
+        found.map_or(0, |(pool, space)| space.answered_in(pool.span, &pool.exclude))
+    }
+
     /// Whether exactly this reservation exists.
     pub fn has_reservation(&self, spec: &ReservationSpec) -> bool {
         self.reservation_of(&spec.space, spec.first).is_some_and(|found| found.spec == *spec)

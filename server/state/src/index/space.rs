@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use quorate_proto::mac::Mac;
+
 use crate::index::allocations::ByAttachment;
 use crate::index::cidrs::Cidrs;
 use crate::index::closed::Closed;
@@ -29,6 +31,8 @@ pub(crate) struct Space {
     v6: FamilyIndex,
     /// Reservations by the pod that they are for, as their first addresses.
     identities: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// The addresses that probes have reserved, with the device that has answered.
+    pub(crate) answered: BTreeMap<IpAddr, Mac>,
     /// Groups by their names. The subnets of a parent are a group with its name.
     pub(crate) groups: BTreeMap<String, Group>,
     /// Names of the parents.
@@ -43,6 +47,7 @@ impl Default for Space {
             v4: FamilyIndex::new(Family::V4),
             v6: FamilyIndex::new(Family::V6),
             identities: BTreeMap::new(),
+            answered: BTreeMap::new(),
             groups: BTreeMap::new(),
             parents: BTreeSet::new(),
             moved: BTreeMap::new(),
@@ -122,6 +127,13 @@ impl Space {
         })
     }
 
+    /// Number of the addresses in a span that probes have reserved, without the excluded ones.
+    pub(crate) fn answered_in(&self, span: Span, exclude: &Intervals) -> u64 {
+        let answered = self.answered.range(span.family.address(span.first)..);
+        let answered = answered.map(|(address, _)| *address).take_while(|it| span.contains(*it));
+        answered.filter(|it| exclude.last_of(number(*it)).is_none()).fold(0, |sum, _| sum + 1)
+    }
+
     pub(crate) fn set_reservation(
         &mut self,
         first: IpAddr,
@@ -139,6 +151,10 @@ impl Space {
         if let Some(identity) = new.and_then(|new| new.spec.identity.as_ref()) {
             self.identities.entry(identity.clone()).or_default().insert(first);
         }
+        match new.and_then(|new| new.responder.as_ref()) {
+            Some(responder) => self.answered.insert(first, responder.mac),
+            None => self.answered.remove(&first),
+        };
         let reservations = &mut self.family_index_mut(Family::of(first)).reservations;
         match new {
             Some(new) => reservations.insert(number(first), Arc::clone(new)),

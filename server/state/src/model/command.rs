@@ -8,6 +8,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_proto::mac::Mac;
 
 use crate::model::access::AccessCommand;
 use crate::model::placement::{Labels, Placement};
@@ -285,6 +286,25 @@ pub struct Release {
     /// Addresses that the runtime has for the attachment (DEL only). If the attachment is unknown,
     /// they identify the network under which its interface is stored.
     pub previous: Vec<IpAddr>,
+    /// The addresses of the ADD that another device uses (abort only).
+    pub answers: Vec<ProbeAnswer>,
+}
+
+/// A device has answered the plugin's probe for an address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProbeAnswer {
+    /// Address space.
+    pub space: String,
+    /// The address.
+    pub address: IpAddr,
+    /// The device.
+    pub mac: Mac,
+    /// The address was [new](crate::outcome::AddressSource::New) to the pod.
+    pub is_new: bool,
+    /// The first address of the range that the ADD has asked for, if that has one.
+    pub first: Option<IpAddr>,
+    /// Its last address, likewise.
+    pub last: Option<IpAddr>,
 }
 
 /// A node releases attachments whose containers no longer exist.

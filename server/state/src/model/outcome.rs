@@ -31,6 +31,8 @@ pub enum Done {
         allocation: Arc<Allocation>,
         /// False if the attachment had these addresses already.
         fresh: bool,
+        /// One for each address of its interface. Empty below cluster version 4.
+        sources: Vec<AddressSource>,
     },
     /// The release is committed. The attachment no longer has these addresses.
     Released(Vec<IpAddr>),
@@ -86,6 +88,17 @@ pub enum Done {
     Version(u32),
     /// The cluster is initialized.
     Initialized,
+}
+
+/// How a pod came by an address. It decides whether the plugin probes and announces the address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AddressSource {
+    /// Any pod could have got it.
+    New,
+    /// The pod or its identity had it before, the pod asked for it, or it is reserved for the pod.
+    Own,
+    /// The pod's virtual machine has another launcher pod.
+    Migration,
 }
 
 /// Why nothing was done. Operators and pod events show these texts: what happened, why, and what to

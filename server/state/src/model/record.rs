@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use quorate_proto::mac::Mac;
 
 use crate::model::command::{HandoverSpec, PoolSpec, ReportedAddress, ReservationSpec};
 use crate::model::types::{
@@ -382,6 +383,26 @@ pub struct Reservation {
     pub revision: Revision,
     /// The unreported node for which a recovery has made it.
     pub kept_for: Option<NodeKey>,
+    /// The device that uses its address, if a probe has made it.
+    pub responder: Option<Responder>,
+}
+
+impl Reservation {
+    /// One that an operator makes.
+    pub(crate) fn of(spec: ReservationSpec, revision: Revision) -> Reservation {
+        Reservation { spec, revision, kept_for: None, responder: None }
+    }
+}
+
+/// A device that has answered a probe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Responder {
+    /// Its MAC address.
+    pub mac: Mac,
+    /// The node that has probed.
+    pub found_by: NodeKey,
+    /// Wall clock at that time, in milliseconds since 1970: for people only.
+    pub wall_ms: u64,
 }
 
 /// A handover.

@@ -77,6 +77,8 @@ pub enum Rule {
     AllowsOwnGateways,
     /// A pool can move to another network. Its old one stays as a disabled pool.
     MovesPools,
+    /// An address for which a device has answered a probe is reserved for no pod.
+    KeepsBackAnswered,
 }
 
 impl Rule {
@@ -107,7 +109,8 @@ impl Rule {
             | Rule::FindsRoomForSubnets
             | Rule::PrefersSpecificPools
             | Rule::AllowsOwnGateways
-            | Rule::MovesPools => 4,
+            | Rule::MovesPools
+            | Rule::KeepsBackAnswered => 4,
         }
     }
 }

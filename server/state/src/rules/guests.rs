@@ -58,6 +58,11 @@ impl State {
         found
     }
 
+    /// Whether the pod is a launcher pod whose virtual machine has another one.
+    pub(crate) fn has_other_launcher(&self, attachment: &AttachmentKey, pod: &Pod) -> bool {
+        !self.launchers_around(attachment, pod).others.is_empty()
+    }
+
     /// Whether a launcher pod may become an owner of an address that its guest is not [known to use](State::is_in_use_by):
     /// this cluster has given it to no other pod, apart from those that only a backup knows.
     pub(crate) fn may_keep(&self, heir: &Allocation, held: &Assigned) -> bool {

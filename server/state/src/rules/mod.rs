@@ -4,6 +4,7 @@
 //! - `release`: DEL, fences, cool-downs and the retirement of nodes; `identity`: addresses that wait for a name.
 //! - `pools`: pools, reservations and labels; `subnets`: a subnet for each node.
 //! - `guests`: the addresses of virtual machines.
+//! - `probes`: addresses for which another device answers.
 //! - `imports`: addresses from another plugin, and the ranges that are shared with it.
 //! - `access`: the certificates of nodes, and revocations.
 //! - `recovery`: what nodes report, and a cluster that has lost allocations which they still know.
@@ -19,6 +20,7 @@ pub(crate) mod imports;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod pools;
+mod probes;
 pub(crate) mod recovery;
 pub(crate) mod release;
 mod reported;

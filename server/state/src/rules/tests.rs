@@ -2,16 +2,20 @@
 
 use std::net::IpAddr;
 
+use quorate_proto::limits::MAX_ANSWERS;
+use quorate_proto::mac::Mac;
+
 use crate::index::hold::Hold;
 use crate::index::state::State;
 use crate::model::command::{
-    Allocate, At, Collect, Command, InlineRange, PoolChoice, PoolSpec, Release, ReservationSpec,
-    Slot,
+    Allocate, At, Collect, Command, InlineRange, PoolChoice, PoolSpec, ProbeAnswer, Release,
+    ReservationSpec, Slot,
 };
 use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::model::types::{
     AttachmentKey, ClusterTime, NodeKey, Order, Pod, PoolKey, Revision, Stamp,
 };
+use crate::model::version::VERSION;
 use crate::rules::release::cooling::FORCED_REUSE_AFTER_MS;
 use crate::rules::release::fences::{FENCE_LIFE_MS, MAX_FENCES_OF_NODE};
 
@@ -489,4 +493,24 @@ fn a_whole_family_is_a_pool_like_any_other() {
         assert_eq!(counters.allocated, 3);
         assert!(counters.capacity >= 1 << 32);
     }
+}
+
+#[test]
+fn probes_reserve_only_so_many_addresses_of_a_space() {
+    let mut bench = Bench::with_pool("10.0.0.0/16");
+    bench.apply(Command::RaiseVersion(VERSION)).unwrap();
+    for number in 1..=MAX_ANSWERS as u64 + 5 {
+        let container = number.to_string();
+        let added = bench.unchecked(Command::Allocate(Box::new(add(&container, number, &["p"]))));
+        let Ok(Done::Allocated { allocation, .. }) = added else { panic!("{added:?}") };
+        let [_, _, mac @ ..] = number.to_be_bytes();
+        let (space, address) = ("default".into(), allocation.addresses[0].address.addr());
+        let answer =
+            ProbeAnswer { space, address, mac: Mac(mac), is_new: true, first: None, last: None };
+        bench
+            .unchecked(Command::Abort(Release { answers: vec![answer], ..end(&container, number) }))
+            .unwrap();
+    }
+    assert_eq!(bench.state.reservations(None).count(), MAX_ANSWERS);
+    bench.state.check_invariants().unwrap();
 }

@@ -15,7 +15,7 @@ use strum::VariantNames;
 
 use crate::model::{EVERY_NAME, Expected, Kind, Model, assert_agrees};
 use crate::sequence::names::{SPACES, UNIVERSE};
-use crate::sequence::{Step, World, judged, placed, sequences};
+use crate::sequence::{Step, World, judged, placed, probed, sequences};
 
 /// Number of commands after which the whole state is compared, as at the end.
 const LOOK_EVERY: usize = 12;
@@ -155,6 +155,11 @@ proptest! {
 
     #[test]
     fn limits_and_subnets_agree_with_the_model(steps in placed(20..60_usize)) {
+        judged(|| agree(&steps))?;
+    }
+
+    #[test]
+    fn answers_to_probes_agree_with_the_model(steps in probed(20..40_usize)) {
         judged(|| agree(&steps))?;
     }
 

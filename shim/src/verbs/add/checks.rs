@@ -59,7 +59,7 @@ impl Call {
         session: &Session,
         allocation: &v1::Allocation,
     ) -> Result<(), Failure> {
-        let new = Record::of(allocation.clone(), Stamp { epoch: 0, boot_ns: 0 }, String::new());
+        let new = record_of(allocation);
         let given_up = self.deadline.min(Instant::now() + DEL_ENDS_WITHIN);
         while let Some((other, address)) = users::other_than(&session.dir, &new) {
             if Instant::now() >= given_up {
@@ -75,4 +75,9 @@ impl Call {
         }
         Ok(())
     }
+}
+
+/// The record that an allocation would get, to compare it with those of the ledger.
+pub(super) fn record_of(allocation: &v1::Allocation) -> Record {
+    Record::of(allocation.clone(), Stamp { epoch: 0, boot_ns: 0 }, String::new())
 }

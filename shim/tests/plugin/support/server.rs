@@ -178,7 +178,7 @@ impl State {
                     true => self.remove(request.attachment.as_ref()),
                     false => Vec::new(),
                 };
-                answer(v1::AbortResponse { header: None, released })
+                answer(v1::AbortResponse { released, ..Default::default() })
             }
             Call::Collect(request) => {
                 let victims = request.victims.iter().map(|victim| v1::Attachment {
@@ -239,7 +239,7 @@ impl State {
         let allocation = Some(allocation.clone());
         let incarnation = self.incarnation.clone();
         let header = Some(v1::Header { incarnation, ..v1::Header::default() });
-        answer(v1::AllocateResponse { header, allocation, fresh })
+        answer(v1::AllocateResponse { header, allocation, fresh, sources: Vec::new() })
     }
 
     fn fence(

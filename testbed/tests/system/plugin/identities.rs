@@ -32,7 +32,7 @@ fn add(plugin: &Plugin, container: &str, pod: &str) -> Result<String> {
 }
 
 /// Checks that the output of `quoratectl` has this text, however its columns are aligned.
-fn shows(cluster: &Cluster, command: &str, text: &str) -> Result<()> {
+pub(super) fn shows(cluster: &Cluster, command: &str, text: &str) -> Result<()> {
     let printed = cluster.ctl_line(command)?;
     let words = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(words.contains(text), "{command} does not show {text:?}:\n{printed}");

@@ -4,5 +4,6 @@ mod agent;
 mod cases;
 mod end_to_end;
 mod identities;
+mod probes;
 mod stored_pools;
 mod usable_addresses;

@@ -58,7 +58,7 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Declared {
     Pool(Box<v1::PoolSpec>),
-    Reservation(v1::Reservation),
+    Reservation(Box<v1::Reservation>),
 }
 
 impl Declared {
@@ -75,7 +75,7 @@ impl Declared {
         let mut request = v1::ApplyPoolsRequest::default();
         match self {
             Declared::Pool(pool) => request.pools.push(v1::PoolSpec::clone(pool)),
-            Declared::Reservation(reservation) => request.reservations.push(reservation.clone()),
+            Declared::Reservation(reservation) => request.reservations.push(*reservation.clone()),
         }
         request
     }
@@ -203,7 +203,7 @@ fn declared(kind: Kind, name: &str, spec: &Value, bound: Option<&Key>) -> Result
     let declared = match kind {
         Kind::Reservation => {
             let one = v1::Reservation::from(read::<ReservationEntry>(spec)?);
-            Declared::Reservation(v1::Reservation { space: or_default(one.space), ..one })
+            Declared::Reservation(Box::new(v1::Reservation { space: or_default(one.space), ..one }))
         }
         Kind::Pool => {
             let pool = v1::PoolSpec::from(read::<PoolEntry>(spec)?);

@@ -97,7 +97,8 @@ impl Apply<'_> {
         }
         let allocation = Arc::new(allocation);
         self.store(&allocation);
-        Done::Allocated { allocation, fresh: false }
+        let sources = self.state.sources(&allocation, Vec::new());
+        Done::Allocated { allocation, fresh: false, sources }
     }
 
     /// Assigns the addresses of the pod interface's older sandbox, those of another launcher pod, or
@@ -122,20 +123,20 @@ impl Apply<'_> {
         }
         planted!(MovesByName => self.end_namesakes(attachment, &request.pod, false));
         let mut has_returned = passed.as_ref().is_some_and(|older| older.has_returned);
+        let mut picked = Vec::new();
         let mut addresses: Vec<_> =
             match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
                 Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
                 None => {
                     let picks = pick_new(self.state, request, &slots, fits, self.now())?;
                     has_returned = picks.iter().any(|pick| returns_to(self.state, request, pick));
+                    picked.extend(picks.iter().map(|pick| self.state.source_of(request, pick)));
                     self.hand_out(request, &picks)
                 }
             };
         add_routers(&mut addresses, &request.routers);
         if request.bridge_is_gateway {
-            let bridged = addresses.iter().filter(|held| held.gateway.is_none());
-            let bridges = Vec::from_iter(bridged.filter_map(|held| bridge_address(held.address)));
-            add_routers(&mut addresses, &bridges);
+            add_bridges(&mut addresses);
         }
         let mut allocation = Allocation {
             attachment: request.attachment.clone(),
@@ -163,7 +164,8 @@ impl Apply<'_> {
         if let Some(older) = passed {
             self.cool_down_unowned(&older, None);
         }
-        Ok(Done::Allocated { allocation, fresh: true })
+        let sources = self.state.sources(&allocation, picked);
+        Ok(Done::Allocated { allocation, fresh: true, sources })
     }
 
     /// Assigns the picked addresses: ends their cool-down, and moves the cursors of sequential
@@ -227,6 +229,13 @@ pub(crate) fn add_routers(addresses: &mut [Assigned], routers: &[IpAddr]) {
             held.routers.push(*router);
         }
     }
+}
+
+/// Records the address that a bridge takes in each network without a gateway.
+fn add_bridges(addresses: &mut [Assigned]) {
+    let bridged = addresses.iter().filter(|held| held.gateway.is_none());
+    let bridges = Vec::from_iter(bridged.filter_map(|held| bridge_address(held.address)));
+    add_routers(addresses, &bridges);
 }
 
 /// Whether a numbered pod gets an address that waits for its name.

@@ -170,8 +170,11 @@ impl State {
             true => self.reservations(None).collect(),
             false => self.reservations_touching(&after),
         };
+        let sorted = after.clone();
         for old in stored.into_iter().filter(|old| !wanted.contains(&place(&old.spec))) {
-            if !declared.prune {
+            if old.responder.is_some() && is_covered(&old.spec, &sorted) {
+                plan.reservations.push(Change::Delete(Arc::clone(old)));
+            } else if !declared.prune {
                 after.push(&old.spec);
             } else if let Some(reason) = self.keeps_reservation(old) {
                 plan.kept.push((old.spec.to_string(), reason));
@@ -240,8 +243,11 @@ impl State {
     /// Why a reservation is not pruned.
     fn keeps_reservation(
         &self,
-        Reservation { spec, kept_for, .. }: &Reservation,
+        Reservation { spec, kept_for, responder, .. }: &Reservation,
     ) -> Option<&'static str> {
+        if responder.is_some() {
+            return Some("a device has answered a probe for it");
+        }
         if spec.has_conflict() || kept_for.is_some() {
             return Some("a recovery found it in use");
         }
@@ -254,6 +260,13 @@ impl State {
 /// What identifies a reservation.
 fn place(spec: &ReservationSpec) -> (&str, IpAddr) {
     (&spec.space, spec.first)
+}
+
+/// Whether the reservation of a single address lies in one of these, which are in order.
+fn is_covered(single: &ReservationSpec, sorted: &[&ReservationSpec]) -> bool {
+    let before = sorted.partition_point(|spec| place(spec) <= place(single)).checked_sub(1);
+    let before = before.and_then(|at| sorted.get(at));
+    before.is_some_and(|spec| spec.space == single.space && single.first <= spec.last)
 }
 
 fn of_object(object: &impl ToString, why: Refusal) -> Refusal {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::index::stored::Write;
 use crate::model::command::ReservationSpec;
-use crate::model::number::{Family, number};
+use crate::model::number::{Family, Span, number};
 use crate::model::outcome::{Done, Outcome, Refusal};
 use crate::model::record::Reservation;
 use crate::model::types::AddressKey;
@@ -14,9 +14,16 @@ use crate::rules::apply::Apply;
 impl Apply<'_> {
     pub(crate) fn create_reservation(&mut self, spec: &ReservationSpec) -> Outcome {
         check_reserved_range(spec)?;
-        let (first, last) = (number(spec.first), number(spec.last));
-        let index = self.state.family_index(&spec.space, Family::of(spec.first));
-        if let Some(there) = index.and_then(|index| index.reservation_in(first, last)) {
+        let family = Family::of(spec.first);
+        let span = Span { family, first: number(spec.first), last: number(spec.last) };
+        let index = self.state.family_index(&spec.space, family);
+        // An operator's reservation replaces those of probes.
+        let mut replaced = Vec::new();
+        for there in index.into_iter().flat_map(|index| index.reservations_in(span)) {
+            if there.responder.is_some() {
+                replaced.push(there.spec.first);
+                continue;
+            }
             return if there.spec == *spec {
                 Ok(Done::Reservation(Arc::clone(there)))
             } else {
@@ -24,15 +31,12 @@ impl Apply<'_> {
                 Err(Refusal::ReservationExists { first, last })
             };
         }
+        replaced.into_iter().for_each(|address| self.remove_reservation(&spec.space, address));
         Ok(Done::Reservation(self.store_reservation(spec)))
     }
 
     pub(crate) fn store_reservation(&mut self, spec: &ReservationSpec) -> Arc<Reservation> {
-        let new = Arc::new(Reservation {
-            spec: spec.clone(),
-            revision: self.at.revision,
-            kept_for: None,
-        });
+        let new = Arc::new(Reservation::of(spec.clone(), self.at.revision));
         let key = AddressKey { space: spec.space.clone(), address: spec.first };
         self.write(Write::Reservation(key, Some(Arc::clone(&new))));
         new

@@ -61,7 +61,7 @@ impl Apply<'_> {
             note,
         };
         let reservation =
-            Reservation { spec, revision: self.at.revision, kept_for: Some(node.clone()) };
+            Reservation { kept_for: Some(node.clone()), ..Reservation::of(spec, self.at.revision) };
         let key = AddressKey { space: space.to_owned(), address };
         self.write(Write::Reservation(key, Some(Arc::new(reservation))));
     }

@@ -60,6 +60,7 @@ impl Apply<'_> {
             return Ok(Done::Released(Vec::new()));
         };
         let released = self.end(&found, EventKind::Aborted);
+        abort.answers.iter().for_each(|answer| self.record_answer(&found, answer));
         self.fence(attachment, stamp);
         Ok(Done::Released(released))
     }

@@ -105,7 +105,7 @@ fn judge(scene: &Scene<'_>) {
     }
     assert_eq!(by_events, owned(scene.after));
     match (scene.command, scene.outcome) {
-        (_, Ok(Done::Allocated { allocation, fresh: true })) => {
+        (_, Ok(Done::Allocated { allocation, fresh: true, .. })) => {
             let given = allocation.addresses[0].address.addr();
             for spec in scene.before.handovers().map(|one| &one.spec) {
                 assert!(!spec.importing && spec.part.contains(&given.into()), "{given} is closed");

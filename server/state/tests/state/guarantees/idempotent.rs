@@ -23,7 +23,7 @@ fn again(
 
 fn expect_same(state: &State, ask: &Allocate, at: At, addresses: &[Assigned]) {
     let (outcome, after) = again(state, &Command::Allocate(Box::new(ask.clone())), at);
-    let Ok(Done::Allocated { allocation, fresh }) = outcome else {
+    let Ok(Done::Allocated { allocation, fresh, .. }) = outcome else {
         panic!("a repeated ADD fails: {outcome:?}");
     };
     assert!(!fresh, "a repeated ADD makes something new");

@@ -61,7 +61,7 @@ impl Scene<'_> {
     /// The allocation that the command created or repeated, and whether it is new.
     fn allocated(&self) -> Option<(&Allocation, bool)> {
         match self.outcome {
-            Ok(Done::Allocated { allocation, fresh }) => Some((allocation, *fresh)),
+            Ok(Done::Allocated { allocation, fresh, .. }) => Some((allocation, *fresh)),
             _ => None,
         }
     }

@@ -66,6 +66,7 @@ fn judge(scene: &Scene<'_>) {
                 spooled: false,
                 boot_id: ask.boot_id.clone(),
                 previous: Vec::new(),
+                answers: Vec::new(),
             });
             let (outcome, _) = later.apply(&del, scene.at);
             assert!(outcome.is_ok(), "the old sandbox's DEL fails: {outcome:?}");

@@ -103,7 +103,7 @@ fn attachment(container: &str) -> AttachmentKey {
 
 fn end(boot: usize, container: &str, stamp: Stamp, spooled: bool) -> Release {
     let (attachment, boot_id) = (attachment(container), boot_id(boot));
-    Release { attachment, stamp, spooled, boot_id, previous: Vec::new() }
+    Release { attachment, stamp, spooled, boot_id, ..Release::default() }
 }
 
 impl Twins {

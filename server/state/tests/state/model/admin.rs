@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use quorate_state::command::{DeclaredPool, PoolSpec, ReservationSpec};
 use quorate_state::types::{Order, PoolKey, Revision};
 
+use super::probe::is_of_probe;
 use super::range::{Bounds, is_own};
 use super::{Expected, Kind, Model, Pool, is_next_hop};
 
@@ -141,6 +142,11 @@ impl Model {
         if self.reservations.contains(spec) {
             return Ok(Expected::Reservation(spec.first));
         }
+        self.reservations.retain(|it| {
+            !(is_of_probe(it)
+                && it.space == spec.space
+                && (spec.first..=spec.last).contains(&it.first))
+        });
         let overlaps = self.reservations.iter().any(|other| {
             other.space == spec.space && other.first <= spec.last && spec.first <= other.last
         });

@@ -118,7 +118,8 @@ impl Model {
             holding.boot_id = ask.boot_id.clone();
         }
         let addresses = holding.own().map(|given| given.address).collect();
-        Expected::Allocated { addresses, fresh: false }
+        let is_own = vec![true; holding.own().count()];
+        Expected::Allocated { addresses, fresh: false, sources: self.sources(ask, &is_own) }
     }
 
     fn refuse_the_late(&self, ask: &Allocate) -> Result<(), Kind> {
@@ -449,7 +450,7 @@ impl Model {
     fn hand_over(&mut self, request: Request<'_>, moved: bool, revision: Revision) -> Expected {
         let ask = request.ask;
         let mut routers = ask.routers.clone();
-        let (mut given, mut has_returned) = (Vec::new(), false);
+        let (mut given, mut is_own, mut has_returned) = (Vec::new(), Vec::new(), false);
         for (slot, taken) in request.taken.iter().enumerate() {
             let (address, index) = taken.expect("every slot is served");
             let choice = &request.slots[slot][index];
@@ -468,6 +469,7 @@ impl Model {
                     .collect(),
                 kept: None,
             });
+            is_own.push(moved || self.is_meant_for(ask, &choice.pool.space, address));
             let rest = self.resting.remove(&(choice.pool.space.clone(), address));
             has_returned |= self.version >= 3
                 && ask.pod.name == "web-0"
@@ -507,7 +509,7 @@ impl Model {
                 has_returned,
             },
         );
-        Expected::Allocated { addresses, fresh: true }
+        Expected::Allocated { addresses, fresh: true, sources: self.sources(ask, &is_own) }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use quorate_state::outcome::AddressSource;
 use quorate_state::placement::{Labels, Misfit};
 use quorate_state::types::{AttachmentKey, PoolKey, Stamp};
 use quorate_state::{Done, Outcome, Refusal};
@@ -9,7 +10,7 @@ use quorate_state::{Done, Outcome, Refusal};
 /// An expected outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Expected {
-    Allocated { addresses: Vec<IpAddr>, fresh: bool },
+    Allocated { addresses: Vec<IpAddr>, fresh: bool, sources: Vec<AddressSource> },
     Released(Vec<IpAddr>),
     Collected(Vec<AttachmentKey>),
     Retired(Vec<AttachmentKey>),
@@ -72,9 +73,10 @@ fn sorted<T: Clone + Ord>(all: &[T]) -> Vec<T> {
 impl From<&Done> for Expected {
     fn from(done: &Done) -> Expected {
         match done {
-            Done::Allocated { allocation, fresh } => Expected::Allocated {
+            Done::Allocated { allocation, fresh, sources } => Expected::Allocated {
                 addresses: allocation.own().map(|a| a.address.addr()).collect(),
                 fresh: *fresh,
+                sources: sources.clone(),
             },
             Done::Released(addresses) => Expected::Released(sorted(addresses)),
             Done::Collected(attachments) => Expected::Collected(sorted(attachments)),

@@ -3,7 +3,7 @@
 //! It scans plain maps and vectors, address by address: slow, but easy to verify. It uses only the
 //! types of commands and outcomes from the crate.
 //!
-//! Reading order: here, [`range`], [`fit`], [`order`], [`subnet`], [`moves`], [`allocate`], [`release`], [`guest`], [`node`], [`availability`],
+//! Reading order: here, [`range`], [`fit`], [`order`], [`subnet`], [`moves`], [`allocate`], [`release`], [`guest`], [`probe`], [`node`], [`availability`],
 //! [`admin`], [`expected`], [`agree`], [`reached`].
 
 mod admin;
@@ -16,6 +16,7 @@ mod guest;
 mod moves;
 mod node;
 mod order;
+mod probe;
 mod range;
 mod reached;
 mod release;

@@ -179,7 +179,7 @@ impl Model {
         expected: &Expected,
     ) -> Vec<&'static str> {
         match (command, expected) {
-            (Command::Allocate(ask), Expected::Allocated { addresses, fresh: true }) => {
+            (Command::Allocate(ask), Expected::Allocated { addresses, fresh: true, .. }) => {
                 let ended =
                     before.holdings.iter().find(|(key, _)| !self.holdings.contains_key(*key));
                 let mut how = Vec::new();

@@ -49,7 +49,9 @@ impl Model {
             .is_some_and(|h| h.made == ask.stamp && h.latest == ask.stamp);
         let mut freed = Vec::new();
         if undo {
+            let aborted = self.holdings[&ask.attachment].clone();
             freed = self.end(&ask.attachment);
+            ask.answers.iter().for_each(|answer| self.answer(&ask.attachment, &aborted, answer));
             self.fence(&ask.attachment, ask.stamp);
         } else {
             self.fence_add(&ask.attachment, ask.stamp);

@@ -30,8 +30,8 @@ pub(super) fn of(outcome: &Outcome) -> (&'static str, String) {
             facts.retain(|(name, _)| FACTS.contains(name));
             (refusal::name(why), list(&facts, |(name, value)| format!("{name}={value}")))
         }
-        Ok(Done::Allocated { allocation, fresh: true }) => ("allocated", addresses(allocation)),
-        Ok(Done::Allocated { allocation, fresh: false }) => ("repeated", addresses(allocation)),
+        Ok(Done::Allocated { allocation, fresh: true, .. }) => ("allocated", addresses(allocation)),
+        Ok(Done::Allocated { allocation, fresh: false, .. }) => ("repeated", addresses(allocation)),
         Ok(Done::Released(all)) => ("released", list(all, ToString::to_string)),
         Ok(Done::Collected(all)) => ("collected", list(all, attachment)),
         Ok(Done::Retired(all)) => ("retired", list(all, attachment)),

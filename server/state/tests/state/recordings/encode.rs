@@ -163,7 +163,17 @@ fn release(end: &Release) -> v1::ReleaseRequest {
 
 fn abort(end: &Release) -> v1::AbortRequest {
     let v1::ReleaseRequest { attachment, stamp, spooled, boot_id, .. } = release(end);
-    v1::AbortRequest { attachment, stamp, spooled, boot_id, ..Default::default() }
+    let bound =
+        |bound: Option<std::net::IpAddr>| bound.map(|it| it.to_string()).unwrap_or_default();
+    let answers = each(&end.answers, |it| v1::ProbeAnswer {
+        space: it.space.clone(),
+        address: it.address.to_string(),
+        mac: it.mac.to_string(),
+        is_new: it.is_new,
+        first: bound(it.first),
+        last: bound(it.last),
+    });
+    v1::AbortRequest { attachment, stamp, spooled, boot_id, answers, caller: None }
 }
 
 fn collect(all: &Collect) -> v1::CollectRequest {

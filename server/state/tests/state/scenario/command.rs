@@ -7,6 +7,7 @@
 //!   `replaces=C` names the only older sandbox that it may replace. `identity=NAME` and
 //!   `live-migration` are the keys of the configuration, and `routers=A,B` its other routers.
 //! - `release`, `abort container=C [spooled] [previous=A,B]`: a DEL, and the abort of an ADD.
+//! - `probe`: an ADD whose plugin probes; see `probe.rs`.
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present
 //!   revision.
 //! - `retire NODE [machine=M]`, `accept NODE machine=M`: decisions of an operator. With
@@ -68,6 +69,7 @@ impl Runner {
             "allocate" => self.apply(self.allocate(&words)?),
             "release" => self.apply(Command::Release(self.release(&words)?)),
             "abort" => self.apply(Command::Abort(self.release(&words)?)),
+            "probe" => self.probe(&words),
             "collect" => self.apply(self.collect(&words)?),
             "pool-create" => self.apply(Command::CreatePool(pool(&words, None)?)),
             "pool-update" => self.apply(self.pool_update(&words)?),
@@ -328,6 +330,7 @@ impl Runner {
             spooled: words.has("spooled"),
             boot_id: boot(words, stamp),
             previous: previous.map_err(|error| format!("previous: {error}"))?,
+            answers: Vec::new(),
         })
     }
 

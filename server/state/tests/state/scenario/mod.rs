@@ -5,6 +5,7 @@
 mod command;
 mod handover;
 mod placement;
+mod probe;
 mod show;
 mod sources;
 mod words;

@@ -20,7 +20,7 @@ pub(super) fn outcome(outcome: &Outcome, changes: &Changes) -> String {
 
 fn done(done: &Done, changes: &Changes) -> String {
     match done {
-        Done::Allocated { allocation, fresh } => {
+        Done::Allocated { allocation, fresh, .. } => {
             let from: Vec<&str> = changes
                 .events
                 .iter()

@@ -45,6 +45,12 @@ impl<'a> Words<'a> {
         Words { verb, plain, pairs }
     }
 
+    /// The same without the pairs of these names.
+    pub(super) fn without(&self, names: &[&str]) -> Words<'a> {
+        let pairs = self.pairs.iter().copied().filter(|(name, _)| !names.contains(name)).collect();
+        Words { verb: self.verb, plain: self.plain.clone(), pairs }
+    }
+
     pub(super) fn text(&self, name: &str) -> Option<&'a str> {
         self.pairs.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
     }

@@ -15,6 +15,6 @@ pub(crate) mod world;
 pub(crate) use crowded::crowded;
 pub(crate) use judged::judged;
 pub(crate) use placed::placed;
-pub(crate) use steps::{Step, sequences};
+pub(crate) use steps::{Step, probed, sequences};
 pub(crate) use world::World;
 pub(crate) use world::in_order;

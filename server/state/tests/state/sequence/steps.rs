@@ -64,6 +64,12 @@ pub(crate) enum Action {
         earlier: usize,
         off: i8,
     },
+    /// The abort of the last ADD, after a device has answered for all its addresses.
+    Answered {
+        is_new: bool,
+        /// How many addresses before and after each one the range has.
+        bounds: Option<(u8, u8)>,
+    },
     Collect {
         node: u8,
         stamp: Moment,
@@ -243,6 +249,25 @@ pub(crate) fn sequences(
     let plain = (born, start, vec(steps_of(action()), length.clone()))
         .prop_map(|(born, start, steps)| Steps([born, start, steps].concat()));
     prop_oneof![3 => plain.boxed(), 1 => placed(length).boxed()]
+}
+
+/// The same, in which a device answers after many ADDs.
+pub(crate) fn probed(
+    length: impl Into<proptest::collection::SizeRange>,
+) -> impl Strategy<Value = Steps> {
+    let answered = (prop::bool::weighted(0.8), option::of((0..3_u8, 0..3_u8)));
+    let answered = option::weighted(
+        0.4,
+        answered.prop_map(|(is_new, bounds)| Action::Answered { is_new, bounds }),
+    );
+    (sequences(length), vec(answered, 64)).prop_map(|(Steps(steps), answers)| {
+        let mut all = vec![at_once(Action::Upgrade { version: VERSION })];
+        for (step, answered) in steps.into_iter().zip(answers.into_iter().cycle()) {
+            all.push(step);
+            all.extend(answered.map(at_once));
+        }
+        Steps(all)
+    })
 }
 
 pub(super) fn tiny_choice(bounds: Bounds) -> Choice {

@@ -3,11 +3,13 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
+use quorate_proto::mac::Mac;
 use quorate_state::command::{
-    Allocate, Collect, Command, DeclaredPool, InlineRange, PoolChoice, PoolSpec, Release,
-    ReservationSpec, Slot,
+    Allocate, Collect, Command, DeclaredPool, InlineRange, PoolChoice, PoolSpec, ProbeAnswer,
+    Release, ReservationSpec, Slot,
 };
 use quorate_state::placement::Placement;
+use quorate_state::record::Assigned;
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, Order, PoolKey, Revision, Route, Stamp,
 };
@@ -15,6 +17,7 @@ use quorate_state::{At, State};
 
 use super::names::{self, address, machine, network, node};
 use super::steps::{Action, Ask, Bounds, Choice, Moment, NOW, Pool, RevisionPick, SlotSpace, Step};
+use crate::model::addresses_of;
 
 /// Nanoseconds of a node's clock between two steps.
 const NANOS_A_STEP: u64 = 10;
@@ -81,6 +84,7 @@ impl World {
                 self.release_of(*earlier, *stamp, *network, state)
             }
             Action::AbortOf { earlier, off } => self.abort_of(*earlier, *off),
+            Action::Answered { is_new, bounds } => self.answered(*is_new, *bounds, state),
             Action::Collect { node, stamp, machine, picks } => {
                 Some(self.collect(*node, *stamp, *machine, picks, state))
             }
@@ -159,8 +163,29 @@ impl World {
             stamp,
             spooled: true,
             boot_id: boot(stamp),
-            previous: Vec::new(),
+            ..Release::default()
         }))
+    }
+
+    fn answered(&self, is_new: bool, bounds: Option<(u8, u8)>, state: &State) -> Option<Command> {
+        let Command::Allocate(ask) = self.sent.last()? else { return None };
+        let answer = |held: &Assigned| {
+            let all = addresses_of(held.address.trunc());
+            let at =
+                all.iter().position(|it| *it == held.address.addr()).expect("it is in its network");
+            ProbeAnswer {
+                space: held.pool.space.clone(),
+                address: held.address.addr(),
+                mac: Mac([2, 0, 0, 0, 0, self.step.to_le_bytes()[0]]),
+                is_new,
+                first: bounds
+                    .and_then(|(before, _)| all.get(at.checked_sub(before.into())?).copied()),
+                last: bounds.and_then(|(_, after)| all.get(at + usize::from(after)).copied()),
+            }
+        };
+        let answers = state.allocation(&ask.attachment)?.addresses.iter().map(answer).collect();
+        let Allocate { attachment, stamp, boot_id, .. } = (**ask).clone();
+        Some(Command::Abort(Release { attachment, stamp, boot_id, answers, ..Release::default() }))
     }
 
     fn retire(&mut self, index: u8, dead: Option<u8>, lives: bool, state: &State) -> Command {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use quorate_proto::v1::Node;
+use quorate_proto::v1::{AbortRequest, Node, ProbeAnswer};
 use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::kubernetes::api::{Kind, Shared};
@@ -49,6 +49,7 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
         ["kubectl", "prints", "authority"] => desk.run("for part in crt key; do base64 quorate-certs/ca.$part >$DESK/ca.$part; done; rm -r quorate-certs"),
         ["kubectl", "prints", name] => desk.kubectl_prints(name),
         ["network", "of", plugin] => network(desk, three, plugin).await,
+        ["answered", address, mac] => answered(desk, address, mac).await,
         ["rails"] => losses::rails(desk).await,
         ["restore"] => losses::restore(desk).await,
         ["conflict"] => losses::conflict(desk).await,
@@ -117,6 +118,27 @@ async fn start(desk: &mut Desk, config: Config) -> Result<()> {
         cluster.client().allocate(requests::allocate(&attachment, POOL), CALL).await?;
     }
     desk.connect(cluster)
+}
+
+/// A device answers the probe for an address of 10.20.0.0/16.
+async fn answered(desk: &Desk, address: &str, mac: &str) -> Result<()> {
+    let cluster = desk.cluster.as_ref().context("no cluster runs")?;
+    cluster.create_pool("lan", "10.20.0.0/16").await?;
+    let mut add = requests::allocate(&requests::attachment("worker-7", "lan", "c1"), "lan");
+    add.requested = vec![address.into()];
+    let answer = ProbeAnswer {
+        address: address.into(),
+        mac: mac.into(),
+        is_new: true,
+        ..Default::default()
+    };
+    let (attachment, stamp, answers) = (add.attachment.clone(), add.stamp, vec![answer]);
+    cluster.client().allocate(add, CALL).await?;
+    cluster
+        .client()
+        .abort(AbortRequest { attachment, stamp, answers, ..Default::default() }, CALL)
+        .await?;
+    Ok(())
 }
 
 async fn befall(cluster: &mut Cluster, verb: &str, name: &str) -> Result<()> {

@@ -65,6 +65,7 @@ pages! {
     platforms
     plugin
     pools
+    probe
     recovery_by_hand
     replicas
     rescue_pod

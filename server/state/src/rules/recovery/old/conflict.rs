@@ -60,7 +60,7 @@ impl Apply<'_> {
             spec.note = [parts, vec![format!("{CONFLICT_NOTE} {used}")]].concat().join("; ");
         }
         let key = AddressKey { space: space.to_owned(), address: spec.first };
-        let reservation = Reservation { spec, revision: self.at.revision, kept_for: None };
+        let reservation = Reservation::of(spec, self.at.revision);
         self.write(Write::Reservation(key, Some(Arc::new(reservation))));
     }
 }

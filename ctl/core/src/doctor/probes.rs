@@ -1,0 +1,51 @@
+//! The check of the devices that have answered probes.
+
+use std::collections::BTreeMap;
+
+use quorate_proto::limits::MAX_ANSWERS_OF_MAC;
+use quorate_proto::space::DEFAULT_SPACE;
+use quorate_proto::v1;
+
+use super::diagnosis::Check;
+use super::diagnosis::Severity::{Note, Warning};
+use super::survey::Survey;
+use crate::view::parts::NodeName;
+
+/// `None` unless a probe has reserved an address.
+pub(super) fn check(survey: &Survey) -> Option<Check> {
+    let mut devices = BTreeMap::<_, Vec<_>>::new();
+    for v1::Reservation { space, first, responder, .. } in &survey.answered {
+        let Some(responder) = responder else { continue };
+        devices.entry((space, &responder.mac)).or_default().push((first, responder));
+    }
+    let subjects = |has_most: bool| {
+        let devices = devices
+            .iter()
+            .filter(move |(_, found)| (found.len() >= MAX_ANSWERS_OF_MAC) == has_most);
+        devices.filter_map(|((space, mac), found)| {
+            let addresses =
+                Vec::from_iter(found.iter().map(|(address, _)| address.as_str())).join(", ");
+            let space =
+                if *space == DEFAULT_SPACE { String::new() } else { format!(" in space {space}") };
+            let (_, newest) = found.iter().max_by_key(|(_, responder)| responder.wall_ms)?;
+            let v1::Node { cluster, name } = newest.found_by.clone()?;
+            Some(format!("{mac} uses {addresses}{space}; found by {}", NodeName { cluster, name }))
+        })
+    };
+    let summary = format!("addresses that other devices use: {}", survey.answered.len());
+    let check = Check::new("probes", Some(summary))
+        .find(
+            Warning,
+            "A device answers for so many addresses that no more are reserved for it. It may be a router with proxy ARP.",
+            "docs/operate/probe.md#a-router-answers-for-every-address",
+            subjects(true),
+        )
+        .find(
+            Note,
+            "Other devices use addresses of the pools, so these are reserved. Once a device is gone, run \
+             `quoratectl reservation delete --mac MAC`.",
+            "docs/operate/probe.md#a-device-was-found",
+            subjects(false),
+        );
+    (!devices.is_empty()).then_some(check)
+}

@@ -1,0 +1,138 @@
+//! Addresses for which another device answers (docs/develop/semantics.md#probes).
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use quorate_bugs::planted;
+use quorate_proto::limits::{MAX_ANSWERS, MAX_ANSWERS_OF_MAC};
+
+use crate::index::pools::PoolEntry;
+use crate::index::state::State;
+use crate::index::stored::Write;
+use crate::model::command::{Allocate, ProbeAnswer, ReservationSpec};
+use crate::model::number::{Family, Span, number};
+use crate::model::outcome::AddressSource;
+use crate::model::record::{Allocation, Reservation, Responder};
+use crate::model::types::{AddressKey, Pod};
+use crate::model::version::Rule;
+use crate::rules::allocate::choice::Pick;
+use crate::rules::apply::Apply;
+
+impl State {
+    /// The source of an address that an ADD has just picked, and that is not assigned yet.
+    pub(crate) fn source_of(&self, request: &Allocate, pick: &Pick<'_>) -> AddressSource {
+        let (space, address) = (&pick.choice.pool.space, pick.address);
+        let Allocate { attachment, pod, requested, .. } = request;
+        let index = self.family_index(space, Family::of(address));
+        let had_it = index.and_then(|it| it.cooling.get(&number(address))).is_some_and(|cooling| {
+            let identity = self.returning_identity(attachment, pod);
+            let waiter = Some(cooling.waiter.stored()).filter(|it| !it.is_empty());
+            cooling.attachment == *attachment
+                || waiter
+                    .is_some_and(|it| Some(it) == identity.as_deref() || it == self.usable_uid(pod))
+        });
+        if had_it || requested.contains(&address) || self.reservation_of(space, address).is_some() {
+            AddressSource::Own
+        } else {
+            AddressSource::New
+        }
+    }
+
+    /// The sources in the answer to an ADD. `picked` is empty if the pod had its addresses already.
+    pub(crate) fn sources(
+        &self,
+        allocation: &Allocation,
+        mut picked: Vec<AddressSource>,
+    ) -> Vec<AddressSource> {
+        if !self.follows(Rule::KeepsBackAnswered) {
+            return Vec::new();
+        }
+        picked.resize(allocation.own().count(), AddressSource::Own);
+        if self.has_other_launcher(&allocation.attachment, &allocation.pod) {
+            picked.fill(AddressSource::Migration);
+        }
+        picked
+    }
+
+    /// Whether probes may reserve one more address. The limits keep a router that answers for all addresses, or a node that
+    /// lies, from using up a pool.
+    fn may_keep_back(&self, answer: &ProbeAnswer) -> bool {
+        let space = &answer.space;
+        let Some(answered) = self.spaces.get(space).map(|it| &it.answered) else { return false };
+        let leaves_half = |pool: &PoolEntry| {
+            let (first, last) =
+                (answer.first.map_or(0, number), answer.last.map_or(u128::MAX, number));
+            let mut spans = pool.span.intersection(first, last).into_iter().chain([pool.span]);
+            pool.withholds(number(answer.address)).is_some()
+                || spans.all(|span| !span.contains(answer.address) || self.leaves_half(pool, span))
+        };
+        let keys = self.pools_of_address(space, answer.address);
+        let pools = keys.iter().filter_map(|key| self.pools.get(key));
+        answered.len() < MAX_ANSWERS
+            && answered.values().filter(|mac| **mac == answer.mac).count() < MAX_ANSWERS_OF_MAC
+            && pools.filter(|it| it.pool.spec.placement.per_node.is_none()).all(leaves_half)
+    }
+
+    /// Whether a part of a pool has at least as many addresses for pods as probes have reserved, also after one more.
+    fn leaves_half(&self, pool: &PoolEntry, span: Span) -> bool {
+        let Some(space) = self.spaces.get(&pool.pool.spec.key.space) else { return false };
+        let index = space.family_index(span.family);
+        let mut exclude = self.exclusions_of(pool);
+        for Reservation { spec, .. } in index.reservations_in(span).map(Arc::as_ref) {
+            exclude.insert(number(spec.first), number(spec.last));
+        }
+        space.answered_in(span, &pool.exclude)
+            < self.capacity(span, &exclude, Some(index)).saturating_sub(1)
+    }
+}
+
+impl Apply<'_> {
+    /// Keeps an address of an allocation that has just been aborted from the pod's next ADD, and if possible from all pods.
+    pub(crate) fn record_answer(&mut self, aborted: &Allocation, answer: &ProbeAnswer) {
+        planted!(IgnoresProbeAnswer => return);
+        let (space, address) = (&answer.space, answer.address);
+        let Some(held) = aborted.own().find(|held| held.is(space, address)) else { return };
+        // The pod's predecessor may still answer for a moment, so an identity keeps its address.
+        let stays_with_name = !answer.is_new
+            && self.state.returning_identity(&aborted.attachment, &aborted.pod).is_some();
+        if !self.state.follows(Rule::KeepsBackAnswered)
+            || stays_with_name
+            || self.state.owners_of(space, address).next().is_some()
+        {
+            return;
+        }
+        let key = AddressKey { space: space.clone(), address };
+        self.write(Write::Cooling(key.clone(), None));
+        if answer.is_new
+            && self.state.reservation_of(space, address).is_none()
+            && self.state.may_keep_back(answer)
+        {
+            self.keep_back(key, answer, aborted);
+        } else {
+            self.cool_down(held, &Allocation { pod: Pod::default(), ..aborted.clone() });
+        }
+    }
+
+    fn keep_back(&mut self, key: AddressKey, answer: &ProbeAnswer, aborted: &Allocation) {
+        let ProbeAnswer { address, mac, .. } = *answer;
+        let spec = ReservationSpec {
+            space: key.space.clone(),
+            first: address,
+            last: address,
+            identity: None,
+            note: format!("{mac} answered a probe"),
+        };
+        let found_by = aborted.attachment.node.clone();
+        let responder = Some(Responder { mac, found_by, wall_ms: self.at.wall_ms });
+        let reservation = Reservation { responder, ..Reservation::of(spec, self.at.revision) };
+        self.write(Write::Reservation(key, Some(Arc::new(reservation))));
+    }
+
+    /// Ends the reservation of a probe, because a node has reported the pod that answered.
+    pub(crate) fn forget_answer(&mut self, space: &str, address: IpAddr) {
+        planted!(KeepsExplainedAnswer => return);
+        if self.state.has_answered(space, address) {
+            self.remove_reservation(space, address);
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Network interfaces and packet sockets, in the network namespace of the calling thread.
+
+use std::io;
+use std::net::IpAddr;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::time::Duration;
+
+use nix::ifaddrs::getifaddrs;
+use nix::libc::{ARPHRD_ETHER, NLM_F_ACK, NLM_F_REQUEST, PACKET_OUTGOING, RTM_SETLINK};
+use nix::net::if_::InterfaceFlags;
+use nix::sys::socket::{LinkAddr, MsgFlags, recvfrom, sendto};
+use quorate_proto::mac::Mac;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::net::{
+    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, recv, send, socket_with,
+};
+
+use super::frames::{self, AddressInUse};
+
+/// An Ethernet interface.
+#[derive(Clone, Debug)]
+pub(super) struct Link {
+    pub(super) name: String,
+    pub(super) addresses: Vec<IpAddr>,
+    flags: InterfaceFlags,
+    /// Where a packet socket sends its frames to.
+    target: LinkAddr,
+}
+
+impl Link {
+    /// All that use ARP.
+    pub(super) fn all() -> io::Result<Vec<Link>> {
+        let mut links = Vec::<Link>::new();
+        // The list has the interfaces first, and then their addresses.
+        for entry in getifaddrs()? {
+            let Some(address) = entry.address else { continue };
+            // An address with a label is listed as `eth0:label`.
+            let name = entry.interface_name.split(':').next().unwrap_or_default();
+            let v4 = address.as_sockaddr_in().map(|it| IpAddr::V4(it.ip()));
+            let ip = v4.or(address.as_sockaddr_in6().map(|it| IpAddr::V6(it.ip())));
+            if let Some(target) = address.as_link_addr().filter(|it| it.hatype() == ARPHRD_ETHER)
+                && !entry.flags.contains(InterfaceFlags::IFF_NOARP)
+            {
+                links.push(Link {
+                    name: name.to_owned(),
+                    addresses: Vec::new(),
+                    flags: entry.flags,
+                    target: *target,
+                });
+            } else if let Some(link) = links.iter_mut().find(|link| link.name == name) {
+                link.addresses.extend(ip);
+            }
+        }
+        Ok(links)
+    }
+
+    /// The one with this name.
+    pub(super) fn named(name: &str) -> io::Result<Link> {
+        let found = Link::all()?.into_iter().find(|link| link.name == name);
+        found.ok_or_else(|| {
+            io::Error::other(format!("the pod has no Ethernet interface {name} that uses ARP"))
+        })
+    }
+
+    pub(super) fn mac(&self) -> Mac {
+        Mac(self.target.addr().unwrap_or_default())
+    }
+
+    pub(super) fn index(&self) -> usize {
+        self.target.ifindex()
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        self.flags.contains(InterfaceFlags::IFF_UP)
+    }
+
+    pub(super) fn has_carrier(&self) -> bool {
+        self.flags.contains(InterfaceFlags::IFF_LOWER_UP)
+    }
+
+    /// Raises or lowers it, by one netlink request.
+    pub(super) fn set_up(&self, is_up: bool) -> io::Result<()> {
+        const LENGTH: u32 = 32;
+        let kind = u16::try_from(NLM_F_REQUEST | NLM_F_ACK).map_err(io::Error::other)?;
+        let index = u32::try_from(self.index()).map_err(io::Error::other)?;
+        let changed = InterfaceFlags::IFF_UP.bits();
+        let flags = if is_up { changed } else { 0 };
+        // `nlmsghdr` without sequence number and port, and `ifinfomsg` without family and type.
+        let header =
+            [&LENGTH.to_ne_bytes()[..], &RTM_SETLINK.to_ne_bytes(), &kind.to_ne_bytes(), &[0; 8]];
+        let link = [[0; 4], index.to_ne_bytes(), flags.to_ne_bytes(), changed.to_ne_bytes()];
+        let socket = open(AddressFamily::NETLINK, None)?;
+        send(&socket, &[header.concat(), link.concat()].concat(), SendFlags::empty())?;
+        // The kernel has answered when `send` returns. The error number follows the header.
+        let mut answer = [0; 20];
+        recv(&socket, &mut answer, RecvFlags::empty())?;
+        let [.., a, b, c, d] = answer;
+        match i32::from_ne_bytes([a, b, c, d]) {
+            0 => Ok(()),
+            negated => Err(io::Error::from_raw_os_error(negated.saturating_neg())),
+        }
+    }
+}
+
+/// A packet socket. It is not bound to an interface, because that takes 10 ms.
+pub(super) struct Socket(OwnedFd);
+
+impl Socket {
+    /// It receives the frames of this protocol from all interfaces of the present namespace, and stays there.
+    pub(super) fn open(protocol: Option<Protocol>) -> io::Result<Socket> {
+        open(AddressFamily::PACKET, protocol).map(Socket)
+    }
+
+    pub(super) fn send(&self, link: &Link, frame: &[u8]) -> io::Result<()> {
+        sendto(self.0.as_raw_fd(), frame, &link.target, MsgFlags::empty())?;
+        Ok(())
+    }
+
+    /// Reads one frame, if one waits. The result has the index of the interface on which it has arrived.
+    pub(super) fn receive(&self) -> Option<(usize, AddressInUse)> {
+        // Enough for the headers. The kernel cuts longer frames.
+        let mut frame = [0; 128];
+        let (length, from) = recvfrom::<LinkAddr>(self.0.as_raw_fd(), &mut frame).ok()?;
+        let from = from.filter(|from| from.pkttype() != PACKET_OUTGOING)?;
+        Some((from.ifindex(), frames::read(frame.get(..length)?)?))
+    }
+
+    /// Waits for at most this long until one of the sockets has a frame.
+    pub(super) fn wait_for_any<'a>(
+        sockets: impl Iterator<Item = &'a Socket>,
+        time: Duration,
+    ) -> io::Result<()> {
+        let mut polled = Vec::from_iter(sockets.map(|it| PollFd::new(&it.0, PollFlags::IN)));
+        match poll(&mut polled, Some(&Timespec::try_from(time).map_err(io::Error::other)?)) {
+            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+fn open(family: AddressFamily, protocol: Option<Protocol>) -> io::Result<OwnedFd> {
+    Ok(socket_with(
+        family,
+        SocketType::RAW,
+        SocketFlags::CLOEXEC | SocketFlags::NONBLOCK,
+        protocol,
+    )?)
+}
