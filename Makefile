@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup run console test build plugin verify fix bench bench-fleet bench-million bench-enrol bench-shim burst e2e validate-deploy check-all
-.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover test-long instructions
+.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes e2e-vlans takeover test-long instructions
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
 ENV := . scripts/env.sh;
@@ -121,6 +121,10 @@ e2e: ## Test with real containerd, podman and Kubernetes under faults; needs roo
 	@$(ENV) $(DEBUG) --bin quorate-e2e
 	@$(ENV) $(BUILT)/debug/quorate-e2e $(ARGS)
 	@$(if $(ARGS),,QUORATE_BIN_DIR=$(BUILT)/debug testbed/e2e/kubernetes/test.sh)
+
+e2e-vlans: build ## Test probes under ipvlan and vlan, in User-mode Linux; needs root
+	@scripts/setup.sh uml
+	@QUORATE_BIN_DIR=$(BUILT)/debug testbed/e2e/vlans.sh
 
 e2e-kubernetes: build ## Only the part of `make e2e` with images and chart on three Kubernetes nodes (ARGS=--quick)
 	@scripts/setup.sh e2e

@@ -7,6 +7,7 @@
 #   scripts/setup.sh console   also libfaketime, for `make console`
 #   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
 #   scripts/setup.sh kubernetes  the same without podman and MinIO, for the short test of the chart
+#   scripts/setup.sh uml       also User-mode Linux, for `make e2e-vlans`
 #   scripts/setup.sh package   also the tools for `make package` and its test
 #   scripts/setup.sh release   also the tools for `make release`, `make publish` and their test
 #   scripts/setup.sh arm64     also compilers for arm64 and qemu-user, for `make test-arm64`
@@ -213,6 +214,7 @@ packages="$(
     e2e) missing_runtimes; missing_packers; have podman || echo podman; have curl || echo curl
       installed python3-grpcio || echo python3-grpcio ;;
     kubernetes) missing_runtimes; missing_packers ;;
+    uml) have linux.uml || echo user-mode-linux; have modprobe || echo kmod ;;
     lint | verify) have shellcheck || echo shellcheck ;;
     package) missing_packers ;;
     release) missing_packers; missing_publishers ;;

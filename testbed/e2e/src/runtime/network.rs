@@ -29,6 +29,12 @@ impl Network {
         Network { name: name.to_owned(), plugins: vec![main] }
     }
 
+    /// A network whose only pod gets the uplink of the node.
+    pub(crate) fn host_device(name: &str, ranges: &[&str]) -> Network {
+        let main = json!({"type": "host-device", "device": "uplink0", "ipam": ipam(ranges)});
+        Network { name: name.to_owned(), plugins: vec![main] }
+    }
+
     /// Adds a plugin after the others.
     #[must_use]
     pub(crate) fn with(mut self, plugin: Value) -> Network {

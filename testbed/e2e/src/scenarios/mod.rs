@@ -11,6 +11,7 @@ mod full;
 mod identities;
 mod podman;
 mod pods;
+mod probes;
 mod racks;
 mod reboot;
 mod runtime;
@@ -78,6 +79,14 @@ scenarios! {
         "no other pod gets the address of a virtual machine that migrates";
     "open-connection" => identities::open_connection():
         "what the target pod of a migration does to a TCP connection of the source";
+    "foreign-owner" => probes::foreign_owner():
+        "a device has the first address in both families: under macvlan, bridge and host-device, the pod gets others";
+    "stale-neighbour" => probes::stale_neighbour():
+        "a pod comes back on a bridge with its addresses: a neighbour learns its new MAC address at once";
+    "proxy-arp" => probes::proxy_arp():
+        "a router answers for every address: 16 are reserved, and pods start once it is corrected";
+    "silent-target" => probes::silent_target():
+        "the target pod of a migration neither probes nor announces";
     "certificates" => certificates::certificates(), tls:
         "each node has a certificate; with that of another node it gets no address";
     "leader-killed" => servers::leader_killed():

@@ -1,0 +1,231 @@
+//! Probes and announcements. The node's uplink is cabled to a second machine, which Quorate does not know.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use super::error_contains;
+use crate::runtime::machine::Machine;
+use crate::runtime::network::Network;
+use crate::runtime::pod::Pod;
+use crate::stage::Stage;
+
+const RANGES: [&str; 2] = ["10.83.0.0/24", "fd83::/64"];
+const MAC: &str = "02:00:00:00:83:01";
+/// What the device has cached for a pod that has ended.
+const OUTDATED: &str = "02:00:00:00:83:ff";
+/// The bridge of the network `lan`, with the uplink as one of its ports.
+const BRIDGE: &str =
+    "ip link add br-lan type bridge && ip link set uplink0 master br-lan && ip link set br-lan up";
+
+/// A node, and the device at the other end of its uplink.
+struct Lan {
+    at: usize,
+    device: Machine,
+}
+
+impl Lan {
+    /// The device has these addresses on its interface `lan`.
+    async fn start(
+        stage: &mut Stage,
+        name: &str,
+        network: Network,
+        addresses: &[&str],
+    ) -> Result<Lan> {
+        let at = stage.node(name, &[network]).await?;
+        let plugin = stage.cluster.binaries().plugin();
+        let device =
+            Machine::start(stage.cluster.folder(), &format!("device-{name}"), &plugin, Vec::new())?;
+        shell(&stage.at(at).machine, &format!("ip link set uplink1 address {MAC}"))?;
+        stage.at(at).machine.plug_into(&device, "lan")?;
+        for address in addresses {
+            shell(
+                &device,
+                &format!(
+                    "ip address add {address} dev lan{}",
+                    if address.contains(':') { " nodad" } else { "" }
+                ),
+            )?;
+        }
+        shell(&device, "echo 1 >/proc/sys/net/ipv6/conf/lan/keep_addr_on_down")?;
+        Ok(Lan { at, device })
+    }
+
+    async fn on_bridge(
+        stage: &mut Stage,
+        name: &str,
+        network: Network,
+        addresses: &[&str],
+    ) -> Result<Lan> {
+        let lan = Lan::start(stage, name, network, addresses).await?;
+        shell(&stage.at(lan.at).machine, BRIDGE)?;
+        Ok(lan)
+    }
+
+    /// The event of a sandbox that must fail.
+    async fn refused(&self, stage: &mut Stage, pod: &Pod) -> Result<String> {
+        let event = stage.try_run(self.at, pod).await?.err();
+        Ok(event.with_context(|| format!("{} has started", pod.name))?.message().to_owned())
+    }
+
+    /// The MAC address that the device has cached for an address.
+    fn neighbour(&self, address: &str) -> Result<String> {
+        let entry = self.device.output("ip", &["neighbour", "show", address])?;
+        let mac = entry.split_whitespace().skip_while(|word| *word != "lladdr").nth(1);
+        Ok(mac.unwrap_or_default().to_owned())
+    }
+
+    /// Gives the device an outdated entry for each address.
+    fn cache(&self, addresses: [&str; 2]) -> Result<()> {
+        addresses.iter().try_for_each(|it| {
+            shell(
+                &self.device,
+                &format!("ip neighbour replace {it} dev lan lladdr {OUTDATED} nud stale"),
+            )
+        })
+    }
+
+    async fn end(self, stage: &Stage) -> Result<()> {
+        stage.at(self.at).cri()?.remove_all().await
+    }
+}
+
+fn shell(machine: &Machine, script: &str) -> Result<()> {
+    machine.output("sh", &["-c", script]).map(drop)
+}
+
+fn probing(network: Network) -> Network {
+    network.ipam_key("probe", json!(true))
+}
+
+/// The addresses of all pods, in order.
+async fn addresses(stage: &mut Stage) -> Result<Vec<String>> {
+    let mut all = Vec::from_iter(stage.check().await?.iter().map(|real| real.address.to_string()));
+    all.sort();
+    Ok(all)
+}
+
+/// The MAC address of the only pod.
+async fn mac_of_pod(stage: &mut Stage, lan: &Lan) -> Result<String> {
+    let real = stage.check().await?.pop().context("no pod runs")?;
+    let netns = format!("--net={}", real.path);
+    let line = stage
+        .at(lan.at)
+        .machine
+        .output("nsenter", &[&netns, "ip", "-brief", "link", "show", &real.ifname])?;
+    Ok(line.split_whitespace().nth(2).context("no MAC address")?.to_owned())
+}
+
+pub(super) async fn foreign_owner(stage: &mut Stage) -> Result<()> {
+    for (number, main) in [(1, "macvlan"), (2, "bridge"), (3, "host-device")] {
+        let (v4, v6) = (format!("10.83.{number}."), format!("fd83:{number}::"));
+        let ranges = [&format!("{v4}0/24") as &str, &format!("{v6}/64")];
+        let own = [&format!("{v4}1/24") as &str, &format!("{v6}1/64"), &format!("{v6}2/64")];
+        let lan = match main {
+            "macvlan" => {
+                Lan::start(stage, main, probing(Network::macvlan("lan", &ranges)), &own).await?
+            }
+            "bridge" => {
+                Lan::on_bridge(stage, main, probing(Network::bridge("lan", &ranges)), &own).await?
+            }
+            _ => {
+                Lan::start(stage, main, probing(Network::host_device("lan", &ranges)), &own).await?
+            }
+        };
+        let pod = Pod::new(main);
+        let event = lan.refused(stage, &pod).await?;
+        error_contains(&event, &["ADDRESS_ANSWERS", &format!("{MAC} uses {v4}1")])?;
+        ensure!(event.contains(&format!("{MAC} uses {v6}1: it is reserved")), "{event}");
+        error_contains(&lan.refused(stage, &pod.again()).await?, &[&format!("{MAC} uses {v6}2")])?;
+        stage.run(lan.at, &[pod.again().again()]).await?;
+        ensure!(
+            addresses(stage).await? == [format!("{v4}2"), format!("{v6}3")],
+            "the pod has other addresses"
+        );
+        if main == "macvlan" {
+            // The node itself never hears such a pod.
+            shell(&stage.at(lan.at).machine, &format!("ip address add {v4}3/24 dev uplink0"))?;
+            error_contains(
+                &lan.refused(stage, &Pod::new("beside")).await?,
+                &[&format!("uses {v4}3")],
+            )?;
+        }
+        lan.end(stage).await?;
+    }
+    stage.exercised("three main plugins met a device in each family, and macvlan met its own node");
+    Ok(())
+}
+
+pub(super) async fn stale_neighbour(stage: &mut Stage) -> Result<()> {
+    let first = ["10.83.0.1", "fd83::1"];
+    for (name, probes) in [("plain", false), ("probing", true)] {
+        let network = Network::bridge("lan", &RANGES).ipam_key("probe", json!(probes));
+        let lan = Lan::on_bridge(stage, name, network, &["10.83.0.200/24", "fd83::200/64"]).await?;
+        let db = stage.run(lan.at, &[Pod::new("db-0")]).await?;
+        stage.remove(lan.at, &db).await?;
+        lan.cache(first)?;
+        stage.run(lan.at, &[Pod { uid: format!("next-{name}"), ..Pod::new("db-0") }]).await?;
+        let mac = mac_of_pod(stage, &lan).await?;
+        for address in first {
+            ensure!(
+                lan.neighbour(address)? == mac,
+                "{name}: the device has not learnt that {mac} has {address}"
+            );
+        }
+        lan.end(stage).await?;
+    }
+    stage
+        .exercised("a neighbour's entries were corrected in both families, with and without probe");
+    Ok(())
+}
+
+pub(super) async fn proxy_arp(stage: &mut Stage) -> Result<()> {
+    let lan =
+        Lan::start(stage, "node-1", probing(Network::macvlan("lan", &RANGES[..1])), &[]).await?;
+    // Linux as a proxy ignores a sender without an address. It answers for a network that is local.
+    let route = "route add local 10.83.0.0/24 dev lo";
+    shell(&lan.device, &format!("ip {route}"))?;
+    let mut pod = Pod::new("web");
+    for number in 1..=18 {
+        let event = lan.refused(stage, &pod).await?;
+        error_contains(&event, &[&format!("{MAC} uses 10.83.0.{number}")])?;
+        ensure!(event.contains("proxy ARP") == (number > 16), "{event}");
+        pod = pod.again();
+    }
+    let doctor = String::from_utf8(stage.cluster.ctl_command().arg("doctor").output()?.stdout)?;
+    ensure!(doctor.contains("proxy ARP") && doctor.contains(MAC), "{doctor}");
+    shell(&lan.device, &format!("ip {}", route.replace("add", "delete")))?;
+    let deleted = stage.cluster.ctl(&["reservation", "delete", "--mac", MAC])?;
+    ensure!(deleted.contains("16 reservations deleted"), "{deleted}");
+    stage.run(lan.at, &[pod]).await?;
+    ensure!(addresses(stage).await? == ["10.83.0.1"], "the first address is not free again");
+    lan.end(stage).await?;
+    stage.exercised("a router answered 18 probes, and 16 addresses were reserved");
+    Ok(())
+}
+
+pub(super) async fn silent_target(stage: &mut Stage) -> Result<()> {
+    for (name, shares) in [("shared", true), ("separate", false)] {
+        let network =
+            probing(Network::bridge("lan", &RANGES)).ipam_key("liveMigration", json!(shares));
+        // A target without `liveMigration` gets the device's addresses, so a probe would fail it.
+        let lan = Lan::on_bridge(stage, name, network, &["10.83.0.2/24", "fd83::2/64"]).await?;
+        let guest = ["10.83.0.1", "fd83::1"];
+        lan.cache(guest)?;
+        stage.run(lan.at, &[Pod::new("virt-launcher-web-aaaaa")]).await?;
+        let source = mac_of_pod(stage, &lan).await?;
+        ensure!(
+            lan.neighbour(guest[1])? == source,
+            "{name}: the source has not announced its address"
+        );
+        stage.run(lan.at, &[Pod::new("virt-launcher-web-bbbbb")]).await?;
+        ensure!(
+            lan.neighbour(guest[1])? == source,
+            "{name}: the target has announced the guest's address"
+        );
+        lan.end(stage).await?;
+    }
+    stage.exercised(
+        "two targets started on addresses that answer, and the neighbour still had the source",
+    );
+    Ok(())
+}
