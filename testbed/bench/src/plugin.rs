@@ -11,6 +11,7 @@ use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, ms, summary};
 use quorate_testbed::plugin::{Call, Outcome, Plugin};
 use quorate_testbed::program::check_interrupted;
+use quorate_testbed::worker::Namespace;
 use serde::Serialize;
 use serde_json::json;
 
@@ -72,6 +73,8 @@ pub(crate) struct Report {
     pub(crate) levels: Vec<Level>,
     /// The median of an ADD, divided by that of the plugin in `--before`.
     pub(crate) compared: Option<f64>,
+    /// What `probe` adds to the median of an ADD on a bridge.
+    pub(crate) probe_ms: f64,
     /// The peak memory of an ADD; `None` if GNU time is not installed.
     pub(crate) peak_rss_kib: Option<u64>,
     /// The processor time of an ADD, including the start of the process.
@@ -123,6 +126,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
             .map_or(Ok(Summary::default()), |peer| floor(&peer.plugin))?,
         levels: Vec::new(),
         compared: None,
+        probe_ms: 0.0,
         peak_rss_kib: None,
         cpu_ms: 0.0,
         cpu_ms_host_local: None,
@@ -145,6 +149,12 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         report.levels.iter().find(|level| level.taken == 100).and_then(|level| level.p50_ratio);
     let name = "an ADD with 100 taken, p50 as a multiple of host-local's";
     report.goals.extend(ratio.map(|ratio| Goal::new(name, ratio, Limit::AtMost(0.6))));
+    report.probe_ms = cost_of_probe(&cluster, &binary)?;
+    report.goals.push(Goal::new(
+        "what a probe adds to an ADD, ms",
+        report.probe_ms,
+        Limit::AtMost(150.0),
+    ));
     report.cpu_ms = cpu_of(plan.calls, &ours)?;
     if let Some(fresh) = HostLocal::find(node.folder())? {
         fresh.fill(0, plan.taken.first().copied().unwrap_or_default())?;
@@ -204,6 +214,27 @@ fn compare(calls: usize, cluster: &Cluster, binaries: [&Path; 2]) -> Result<f64>
         }
     }
     Ok(timed(&outcomes[0])?.p50_ms / timed(&outcomes[1])?.p50_ms)
+}
+
+/// The pod's interface is down, as under the `bridge` plugin, and nothing answers.
+fn cost_of_probe(cluster: &Cluster, binary: &Path) -> Result<f64> {
+    let (node, pod) = (cluster.node("probing")?, Namespace::create()?);
+    pod.ip("link add bridge up type bridge")?;
+    pod.ip("link add port up master bridge type veth peer name eth0")?;
+    let (binary, netns) = (install(binary, node.folder())?, &pod.path());
+    let median = |probe: bool| {
+        let plugin =
+            node.plugin_with(binary.clone(), NETWORK, json!({"range": RANGE, "probe": probe}))?;
+        let mut outcomes = Vec::new();
+        for container in (0..TURN).map(|call| format!("probe-{probe}-{call}")) {
+            let add = plugin.run(Call { netns, ..Call::new("ADD", &container) })?;
+            ensure!(!add.stderr.contains("PROBE_SKIPPED"), "{}", add.stderr);
+            outcomes.push(add);
+            plugin.delete(&container)?;
+        }
+        anyhow::Ok(timed(&outcomes)?.p50_ms)
+    };
+    Ok(median(true)? - median(false)?)
 }
 
 fn add_and_delete(plugin: &Plugin, container: &str) -> Result<Outcome> {
