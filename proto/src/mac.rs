@@ -32,12 +32,16 @@ impl FromStr for Mac {
     type Err = InvalidMac;
 
     fn from_str(text: &str) -> Result<Mac, InvalidMac> {
-        let groups = text.trim().split([':', '-', '.']);
+        let groups = Vec::from_iter(text.trim().split([':', '-', '.', ' ']));
+        // `arp` leaves out leading zeros on some systems.
+        let width = if groups.len() == 6 { 2 } else { 0 };
+        let padded = Vec::from_iter(groups.iter().map(|group| format!("{group:0>width$}")));
         // An IPv4 address can have twelve digits too.
-        if groups.clone().any(|group| group.is_empty() || group.len() % 2 == 1) {
+        if groups.contains(&"") || padded.iter().any(|group| group.len() % 2 == 1) {
             return Err(InvalidMac);
         }
-        let mut digits = groups.flat_map(str::chars).map(|digit| digit.to_digit(16));
+        let mut digits =
+            padded.iter().flat_map(|group| group.chars()).map(|digit| digit.to_digit(16));
         let mut bytes = [0; 6];
         for byte in &mut bytes {
             let (high, low) =
@@ -54,8 +58,14 @@ mod tests {
 
     #[test]
     fn the_usual_forms_are_read_and_nothing_else() {
-        for text in ["02:00:5e:10:00:01", " 02-00-5E-10-00-01\n", "0200.5e10.0001", "02005e100001"]
-        {
+        for text in [
+            "02:00:5e:10:00:01",
+            " 02-00-5E-10-00-01\n",
+            "0200.5e10.0001",
+            "02005e100001",
+            "2:0:5e:10:0:1",
+            "02 00 5e 10 00 01",
+        ] {
             assert_eq!(text.parse::<Mac>().unwrap().to_string(), "02:00:5e:10:00:01");
         }
         for text in [

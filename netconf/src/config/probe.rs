@@ -56,8 +56,9 @@ impl Probe {
             Some(Value::Bool(true)) => Some(DEFAULT_WAIT),
             Some(other) => {
                 let (least, most) = (WAITS_MS.start(), WAITS_MS.end());
+                let quotes = if other.is_string() { ", without quotes" } else { "" };
                 let problem =
-                    format!("write true, false, or {least} to {most} milliseconds, without quotes");
+                    format!("write true, false, or {least} to {most} milliseconds{quotes}");
                 let text = other.as_str().map_or_else(|| other.to_string(), str::to_owned);
                 let ms = other.as_u64().filter(|ms| WAITS_MS.contains(ms));
                 Some(Duration::from_millis(

@@ -91,10 +91,7 @@ fn describe(plan: &Plan, text: &mut String) {
         row(
             text,
             "probe",
-            &format!(
-                "asks the wire for each address, and waits {} ms for an answer",
-                wait.as_millis()
-            ),
+            &format!("waits {} ms for a device that already uses an address", wait.as_millis()),
         );
     }
     let (add, del) = plan.timeouts_ms();

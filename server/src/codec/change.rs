@@ -160,7 +160,7 @@ impl Decision<'_> {
             attachment: Some(view::attachment(&request.attachment)),
             pod: Some(view::pod(&request.pod)),
             pools: self.refusing_pools().into_iter().map(|pool| pool.name).collect(),
-            refused: Some(v1::RefusedAdd { reason, message, slots, requested }),
+            refused: Some(v1::RefusedAdd { reason, message, slots, requested, kept_back: false }),
             ..v1::Event::default()
         })
     }
@@ -173,14 +173,21 @@ impl Decision<'_> {
         };
         let first = answers.iter().find_map(of_answer)?;
         let all = answers.iter().filter(|it| of_answer(it).is_some());
-        let message =
-            Vec::from_iter(all.map(|it| format!("{} answers for {}", it.mac, it.address)))
-                .join(", ");
+        let is_kept_back = |it: &ProbeAnswer| self.state.has_answered(&it.space, it.address);
+        let sentences = all.clone().map(|it| {
+            let result = match it.is_new {
+                _ if is_kept_back(it) => "which is reserved now",
+                true => "which is not reserved, because probes have reached a limit",
+                false => "which is the pod's own address",
+            };
+            format!("device {} uses {}, {result}", it.mac, it.address)
+        });
         Some(v1::Event {
             kind: v1::EventKind::Refused.into(),
             refused: Some(v1::RefusedAdd {
                 reason: ADDRESS_ANSWERS.to_owned(),
-                message,
+                message: Vec::from_iter(sentences).join("; "),
+                kept_back: all.clone().all(is_kept_back),
                 ..Default::default()
             }),
             ..self.of_address(first)

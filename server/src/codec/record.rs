@@ -78,6 +78,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             attachment: Some(view::attachment(&cooling.attachment)),
             pod_uid: cooling.waiter.stored().to_owned(),
             rank: cooling.rank as u32,
+            has_answered: cooling.has_answered,
         }
         .encode_to_vec(),
         Record::Handover(record) => storage::HandoverRecord {
@@ -252,6 +253,7 @@ fn decode_cooling(bytes: &[u8]) -> Result<Cooling, RecordError> {
     let record = storage::CoolingRecord::decode(bytes)?;
     let rank = Rank::ALL.into_iter().find(|rank| *rank as u32 == record.rank);
     Ok(Cooling {
+        has_answered: record.has_answered,
         released: ClusterTime(record.released_ns),
         until: ClusterTime(record.until_ns),
         attachment: parse::attachment("attachment", &record.attachment)?,

@@ -74,6 +74,10 @@ impl Link {
         self.flags.contains(InterfaceFlags::IFF_UP)
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        self.flags.contains(InterfaceFlags::IFF_RUNNING)
+    }
+
     pub(super) fn has_carrier(&self) -> bool {
         self.flags.contains(InterfaceFlags::IFF_LOWER_UP)
     }
@@ -125,14 +129,15 @@ impl Socket {
         Some((from.ifindex(), frames::read(frame.get(..length)?)?))
     }
 
-    /// Waits for at most this long until one of the sockets has a frame.
+    /// Waits for at most this long until one of the sockets has a frame. Returns whether one has.
     pub(super) fn wait_for_any<'a>(
         sockets: impl Iterator<Item = &'a Socket>,
         time: Duration,
-    ) -> io::Result<()> {
+    ) -> io::Result<bool> {
         let mut polled = Vec::from_iter(sockets.map(|it| PollFd::new(&it.0, PollFlags::IN)));
         match poll(&mut polled, Some(&Timespec::try_from(time).map_err(io::Error::other)?)) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
+            Ok(ready) => Ok(ready > 0),
+            Err(rustix::io::Errno::INTR) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }

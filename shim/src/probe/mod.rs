@@ -25,12 +25,16 @@ use crate::host;
 /// The reason of an ADD that has succeeded without the probe that its network asks for.
 pub const PROBE_SKIPPED: &str = "PROBE_SKIPPED";
 
-/// When the questions are sent, in tenths of the wait. A bridge often drops the first, because its port does not forward yet.
-const QUESTIONS_AT: [u32; 3] = [0, 2, 5];
-/// The pauses before each announcement that follows no probe, for the same reason.
-const ANNOUNCEMENTS_AFTER_MS: [u64; 3] = [0, 20, 30];
-/// The sum of those pauses.
-pub const ANNOUNCING: Duration = Duration::from_millis(50);
+/// How long to listen after each question, in tenths of the wait. A question can be lost.
+const LISTENS_FOR: [u32; 3] = [2, 3, 5];
+/// How long announcements take that follow no probe. They are sent at the beginning, in the middle and at the end.
+pub const ANNOUNCING: Duration = Duration::from_millis(20);
+/// Longest wait until a bridge's port forwards. The kernel mostly takes a millisecond, but much longer while many pods start.
+const PORT_FORWARDS_WITHIN: Duration = Duration::from_secs(2);
+/// Time between two looks at that port.
+const POLL: Duration = Duration::from_millis(2);
+/// Most frames that are read after the time to listen is over: more than the buffer of a socket holds.
+const MAX_LATE_FRAMES: usize = 4_096;
 
 /// What to do on the wire.
 #[derive(Clone, Debug)]
@@ -43,6 +47,8 @@ pub struct Request {
     pub addresses: Vec<IpAddr>,
     /// The network's settings. Without a wait, the addresses are only announced.
     pub settings: Probe,
+    /// How long it can wait for the interface without exceeding the time limit of the ADD.
+    pub spare_time: Duration,
 }
 
 /// A device uses an address.
@@ -114,10 +120,7 @@ fn enter_and_ask(request: &Request) -> io::Result<Vec<Answer>> {
     if !wire.link.is_up() {
         wire.link.set_up(true)?;
     }
-    let outcome = match request.settings.wait {
-        Some(wait) => wire.probe(wait),
-        None => wire.announce_repeatedly(),
-    };
+    let outcome = wire.work(request);
     let Wire { link, socket, master, answers, .. } = wire;
     // Closing a packet socket waits for the kernel, and so does lowering a link. These waits can overlap.
     thread::scope(|scope| {
@@ -145,37 +148,48 @@ struct Wire<'a> {
 }
 
 impl Wire<'_> {
-    fn probe(&mut self, wait: Duration) -> io::Result<()> {
-        let began = Instant::now();
+    fn work(&mut self, request: &Request) -> io::Result<()> {
+        let is_ready = match request.settings.main_plugin {
+            MainPlugin::Bridge => {
+                self.wait_for_port(request.spare_time.min(PORT_FORWARDS_WITHIN))?
+            }
+            _ => true,
+        };
+        let Some(wait) = request.settings.wait else { return self.announce_repeatedly() };
         let mut asked = Ok(());
-        for tenths in QUESTIONS_AT {
-            self.listen_until(began + wait * tenths / 10)?;
+        for tenths in LISTENS_FOR {
             // Only the last question counts, since an interface may refuse frames just after it was raised.
-            asked = self.send(frames::question).and_then(|()| self.check_carrier());
+            asked = self.send(frames::question);
+            self.listen(wait * tenths / 10)?;
         }
-        self.listen_until(began + wait)?;
-        if self.answers.is_empty() {
-            asked.and_then(|()| self.send(frames::announcement))
-        } else {
-            Ok(())
+        if !self.answers.is_empty() {
+            return Ok(());
         }
+        // The kernel drops frames in silence then.
+        if !is_ready || !Link::named(&self.link.name)?.has_carrier() {
+            return Err(io::Error::other(format!("{} has no carrier", self.link.name)));
+        }
+        asked.and_then(|()| self.send(frames::announcement))
+    }
+
+    /// Returns whether the port forwards. The kernel enables it when it marks both ends of the veth pair as running.
+    fn wait_for_port(&self, time: Duration) -> io::Result<bool> {
+        let end = Instant::now() + time;
+        while !Link::named(&self.link.name)?.is_running() {
+            if Instant::now() >= end {
+                return Ok(false);
+            }
+            thread::sleep(POLL);
+        }
+        Ok(true)
     }
 
     fn announce_repeatedly(&self) -> io::Result<()> {
-        let mut sent = Ok(());
-        for pause_ms in ANNOUNCEMENTS_AFTER_MS {
-            thread::sleep(Duration::from_millis(pause_ms));
-            sent = self.send(frames::announcement);
+        for _ in 0..2 {
+            self.send(frames::announcement)?;
+            thread::sleep(ANNOUNCING / 2);
         }
-        sent
-    }
-
-    /// Without a carrier, the kernel drops frames in silence.
-    fn check_carrier(&self) -> io::Result<()> {
-        match Link::named(&self.link.name)?.has_carrier() {
-            true => Ok(()),
-            false => Err(io::Error::other(format!("{} has no carrier", self.link.name))),
-        }
+        self.send(frames::announcement)
     }
 
     fn send(&self, frame: fn(Mac, IpAddr) -> Vec<u8>) -> io::Result<()> {
@@ -183,28 +197,38 @@ impl Wire<'_> {
         frames.try_for_each(|frame| self.socket.send(&self.link, &frame))
     }
 
-    /// It goes on after the first answer: the pod would get an address back whose answer it has missed.
-    fn listen_until(&mut self, end: Instant) -> io::Result<()> {
-        while let Some(left) = end.checked_duration_since(Instant::now())
-            && self.answers.len() < self.addresses.len()
-        {
-            Socket::wait_for_any(self.master.socket.iter().chain([&self.socket]), left)?;
-            let (own, master) = (&self.link, &self.master);
-            // The MAC address also finds the replies for an ipvlan whose master is in the pod.
-            let in_pod = self
-                .socket
-                .receive()
-                .filter(|(at, it)| *at == own.index() || it.destination == own.mac());
-            let on_node = master.socket.as_ref().and_then(Socket::receive).filter(|(at, it)| {
-                it.destination == own.mac() && master.links.iter().any(|link| link.index() == *at)
-            });
-            for (_, used) in in_pod.into_iter().chain(on_node) {
-                let is_first = self.answers.iter().all(|answer| answer.address != used.address);
-                if is_first && self.addresses.contains(&used.address) {
-                    self.answers.push(Answer { address: used.address, mac: used.sender });
-                }
+    /// Listens until the time is over, or every address has an answer.
+    fn listen(&mut self, time: Duration) -> io::Result<()> {
+        let (end, mut late_frames) = (Instant::now() + time, 0);
+        while self.answers.len() < self.addresses.len() && late_frames < MAX_LATE_FRAMES {
+            // On a busy node this thread may not have run at all, so what has arrived meanwhile is still read.
+            let left = end.saturating_duration_since(Instant::now());
+            if Socket::wait_for_any(self.master.socket.iter().chain([&self.socket]), left)? {
+                self.read_frames();
+                late_frames += usize::from(left.is_zero());
+            } else if left.is_zero() {
+                break;
             }
         }
         Ok(())
+    }
+
+    /// Reads one frame of each socket.
+    fn read_frames(&mut self) {
+        let (own, master) = (&self.link, &self.master);
+        // The MAC address also finds the replies for an ipvlan whose master is in the pod.
+        let in_pod = self
+            .socket
+            .receive()
+            .filter(|(at, it)| *at == own.index() || it.destination == own.mac());
+        let on_node = master.socket.as_ref().and_then(Socket::receive).filter(|(at, it)| {
+            it.destination == own.mac() && master.links.iter().any(|link| link.index() == *at)
+        });
+        for (_, used) in in_pod.into_iter().chain(on_node) {
+            let is_first = self.answers.iter().all(|answer| answer.address != used.address);
+            if is_first && self.addresses.contains(&used.address) {
+                self.answers.push(Answer { address: used.address, mac: used.sender });
+            }
+        }
     }
 }

@@ -337,10 +337,10 @@ impl Replicas for Connection {
         Box::pin(async move {
             let (call, began) = (self.begin_abort(&request), world::now());
             let answer = send!(self.abort(pinned request, budget));
-            request
-                .answers
-                .iter()
-                .for_each(|it| self.end_probe(&it.address, began, answer.as_ref().ok()));
+            // A pod's own address may return to it.
+            for new in request.answers.iter().filter(|it| it.is_new) {
+                self.end_probe(&new.address, began, answer.as_ref().ok());
+            }
             call.end(answer.as_ref().map_or_else(failed, |it| released(&it.released, &it.header)));
             answer
         })

@@ -9,7 +9,7 @@ use quorate_proto::v1;
 use super::kubelet;
 use super::networks::{Network, Pod};
 use crate::cluster::Cluster;
-use crate::event::{Pool, RunEvent};
+use crate::event::{Identity, Pool, RunEvent};
 use crate::node::Node;
 use crate::runtime::world::{chance, pause};
 
@@ -19,6 +19,8 @@ pub(super) const RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 23, 0, 0
 const TRIES: usize = 6;
 /// Percentage of pods that run until the end of the load.
 const STAYS: u32 = 5;
+/// Percentage of pods whose addresses wait for their name.
+const NAMED: u32 = 30;
 
 pub(crate) const KEPT_BACK: &str = "probe: an address is reserved";
 pub(crate) const BEYOND_LIMIT: &str = "probe: an address answers, and is not reserved";
@@ -55,10 +57,21 @@ pub(super) async fn run(node: Node) {
 }
 
 async fn pod(node: &Node) {
-    let name = format!("lan-{}-x{}", node.name(), node.new_container());
-    let names =
-        v1::Pod { namespace: "shop".to_owned(), uid: format!("uid-{name}"), name, identity: None };
-    let pod = Pod { names, network: Network::Lan, ..Pod::default() };
+    let unique = format!("lan-{}-x{}", node.name(), node.new_container());
+    let identity = chance(NAMED).then(|| format!("lan-{}-0", node.name()));
+    let name = identity.clone().unwrap_or_else(|| unique.clone());
+    let names = v1::Pod {
+        namespace: "shop".to_owned(),
+        uid: format!("uid-{unique}"),
+        name,
+        identity: None,
+    };
+    let pod = Pod {
+        names,
+        identity: identity.map(Identity::Service),
+        network: Network::Lan,
+        ..Pod::default()
+    };
     for _ in 0..TRIES {
         if let Some(attachment) = kubelet::try_sandbox(node, &pod).await {
             let record = node

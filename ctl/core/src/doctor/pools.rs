@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_text::duration::roughly;
 
 use super::diagnosis::Check;
@@ -109,8 +110,8 @@ pub(super) fn refusals(survey: &Survey) -> Check {
         let reason = event.refused.as_ref().map_or("", |refused| &refused.reason);
         causes.entry((reason, event.pools.join(", "))).or_insert((0, event)).0 += 1;
     }
-    // These ADDs came late, and no pod waits for them.
-    causes.retain(|(reason, _), _| !["FENCED", "SUPERSEDED"].contains(reason));
+    // The first two came late, and no pod waits for them. The check of the probes has the third.
+    causes.retain(|(reason, _), _| !["FENCED", "SUPERSEDED", ADDRESS_ANSWERS].contains(reason));
     let causes = causes.into_iter().map(|((reason, pools), (count, newest))| {
         let pod = newest.pod.as_ref().filter(|pod| !pod.name.is_empty());
         let advice =

@@ -1,8 +1,9 @@
 //! The check of the devices that have answered probes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_proto::limits::MAX_ANSWERS_OF_MAC;
+use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 
@@ -11,7 +12,7 @@ use super::diagnosis::Severity::{Note, Warning};
 use super::survey::Survey;
 use crate::view::parts::NodeName;
 
-/// `None` unless a probe has reserved an address.
+/// `None` unless a probe has reserved an address, or has failed an ADD lately.
 pub(super) fn check(survey: &Survey) -> Option<Check> {
     let mut devices = BTreeMap::<_, Vec<_>>::new();
     for v1::Reservation { space, first, responder, .. } in &survey.answered {
@@ -32,6 +33,10 @@ pub(super) fn check(survey: &Survey) -> Option<Check> {
             Some(format!("{mac} uses {addresses}{space}; found by {}", NodeName { cluster, name }))
         })
     };
+    let refused = survey.refusals.iter().flatten().filter_map(|event| event.refused.as_ref());
+    let unreserved = refused.filter(|it| it.reason == ADDRESS_ANSWERS && !it.kept_back);
+    let unreserved = BTreeSet::from_iter(unreserved.map(|it| it.message.clone()));
+    let is_shown = !devices.is_empty() || !unreserved.is_empty();
     let summary = format!("addresses that other devices use: {}", survey.answered.len());
     let check = Check::new("probes", Some(summary))
         .find(
@@ -41,11 +46,17 @@ pub(super) fn check(survey: &Survey) -> Option<Check> {
             subjects(true),
         )
         .find(
+            Warning,
+            "ADDs have failed lately for addresses that probes could not reserve, so pods may still be waiting.",
+            "docs/operate/probe.md#an-address-is-not-reserved",
+            unreserved,
+        )
+        .find(
             Note,
-            "Other devices use addresses of the pools, so these are reserved. Once a device is gone, run \
+            "Probes have reserved addresses that other devices use. Once a device is gone, run \
              `quoratectl reservation delete --mac MAC`.",
             "docs/operate/probe.md#a-device-was-found",
             subjects(false),
         );
-    (!devices.is_empty()).then_some(check)
+    is_shown.then_some(check)
 }

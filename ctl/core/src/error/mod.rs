@@ -81,6 +81,11 @@ pub enum Error {
     /// A space without pools.
     #[error("no such space: {0:?} has no pool. `quoratectl pool list` shows all spaces")]
     NoSuchSpace(String),
+    /// No probe has made a reservation for this device, or on this node.
+    #[error(
+        "no probe has reserved an address for {0}. `quoratectl doctor` lists the devices and nodes"
+    )]
+    NoSuchResponder(String),
     /// No pool of that name in the space, or in any.
     #[error(
         "there is no pool {pool:?} in {}. `quoratectl pool list` shows all pools",
@@ -221,6 +226,7 @@ impl Error {
             | Error::File { .. }
             | Error::UnknownNode(_)
             | Error::NoSuchSpace(_)
+            | Error::NoSuchResponder(_)
             | Error::NoSuchPool { .. }
             | Error::Incomplete(_)
             | Error::LeaderTooOld(_)

@@ -23,10 +23,10 @@ pub(crate) struct Delete {
     #[arg(value_parser = parse::range, value_name = "ADDRESS|FIRST-LAST", group = "which")]
     #[arg(required_unless_present_any = ["mac", "found_by"])]
     range: Option<Span>,
-    /// Delete all for which this device has answered a probe
+    /// Delete all reservations that probes have made for this device
     #[arg(long, group = "which")]
     mac: Option<Mac>,
-    /// Delete all that the probes of this node have made
+    /// Delete all reservations that the probes of this node have made
     #[arg(long, value_parser = parse::node, value_name = "CLUSTER/NODE", group = "which")]
     found_by: Option<(String, String)>,
     /// Address space of the reservation [default: default; with --mac or --found-by, every space]
@@ -59,8 +59,9 @@ impl Delete {
         let mut all = query::reservations(session, &space, space.is_empty()).await?;
         all.retain(|it| it.responder.as_ref().is_some_and(is_meant));
         if all.is_empty() {
-            return Err(Error::Usage(
-                "no reservation of a probe fits: `quoratectl doctor -o wide` lists them",
+            let node = node.map(|it| format!("node {}/{}", it.cluster, it.name));
+            return Err(Error::NoSuchResponder(
+                self.mac.map(|mac| format!("device {mac}")).or(node).unwrap_or_default(),
             ));
         }
         let mut deleted = Deleted { deleted: counted(all.len(), "reservation"), revision: None };

@@ -453,8 +453,11 @@ impl Bytes {
     }
 
     fn cooling(&mut self, cooling: &Cooling) -> &mut Bytes {
-        let Cooling { released, until, attachment, waiter, rank } = cooling;
+        let Cooling { released, until, attachment, waiter, rank, has_answered } = cooling;
         self.time(*released).time(*until).attachment(attachment).text(waiter.stored());
+        if *has_answered {
+            self.tag(u8::MAX);
+        }
         if *rank == Rank::Unproven { self } else { self.tag(*rank as u8) }
     }
 

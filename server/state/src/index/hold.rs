@@ -134,6 +134,9 @@ impl fmt::Display for Hold {
                 write!(f, "the cool-down after {}", cooling.attachment)
             }
             Hold::Reserved(reservation) | Hold::Conflict(reservation) => {
+                if let Some(responder) = &reservation.responder {
+                    return write!(f, "device {}", responder.mac);
+                }
                 let spec = &reservation.spec;
                 f.write_str(
                     format!("reservation {}-{} {}", spec.first, spec.last, spec.note).trim_end(),

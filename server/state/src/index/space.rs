@@ -376,7 +376,9 @@ impl FamilyIndex {
             self.cidrs.change_over(self.family, number, |cidr| {
                 cidr.cooling.insert((new.rank, new.released, number));
             });
-            self.by_attachment.insert((hash(&new.attachment), number));
+            if !new.has_answered {
+                self.by_attachment.insert((hash(&new.attachment), number));
+            }
             if let Some(pod) = pod_interface(new) {
                 self.by_pod.entry(pod).or_default().insert((Reverse(new.released), number));
             }

@@ -319,6 +319,8 @@ pub struct Cooling {
     pub waiter: Waiter,
     /// How much depends on it.
     pub rank: Rank,
+    /// A device has answered a probe for it, and it was not reserved. It then cools down for as long as one that waits.
+    pub has_answered: bool,
 }
 
 /// Who gets a cooling address back, apart from the attachment that had it.

@@ -17,6 +17,7 @@ use crate::model::types::{AddressKey, Pod};
 use crate::model::version::Rule;
 use crate::rules::allocate::choice::Pick;
 use crate::rules::apply::Apply;
+use crate::rules::release::cooling::FORCED_REUSE_AFTER_MS;
 
 impl State {
     /// The source of an address that an ADD has just picked, and that is not assigned yet.
@@ -25,11 +26,14 @@ impl State {
         let Allocate { attachment, pod, requested, .. } = request;
         let index = self.family_index(space, Family::of(address));
         let had_it = index.and_then(|it| it.cooling.get(&number(address))).is_some_and(|cooling| {
-            let identity = self.returning_identity(attachment, pod);
-            let waiter = Some(cooling.waiter.stored()).filter(|it| !it.is_empty());
-            cooling.attachment == *attachment
-                || waiter
-                    .is_some_and(|it| Some(it) == identity.as_deref() || it == self.usable_uid(pod))
+            // The pod's predecessor has had time to end, so whatever still answers is another device.
+            let is_doubtful = cooling.has_answered
+                && cooling.released.plus_ms(FORCED_REUSE_AFTER_MS) <= self.clock();
+            let (identity, waiter) =
+                (self.returning_identity(attachment, pod), cooling.waiter.stored());
+            let is_waiter = Some(waiter) == identity.as_deref()
+                || !waiter.is_empty() && waiter == self.usable_uid(pod);
+            is_waiter && !is_doubtful || cooling.attachment == *attachment && !cooling.has_answered
         });
         if had_it || requested.contains(&address) || self.reservation_of(space, address).is_some() {
             AddressSource::Own
@@ -87,29 +91,30 @@ impl State {
 }
 
 impl Apply<'_> {
-    /// Keeps an address of an allocation that has just been aborted from the pod's next ADD, and if possible from all pods.
+    /// Reserves an address of an allocation that has just been aborted, or else lets it cool down for long.
     pub(crate) fn record_answer(&mut self, aborted: &Allocation, answer: &ProbeAnswer) {
         planted!(IgnoresProbeAnswer => return);
         let (space, address) = (&answer.space, answer.address);
         let Some(held) = aborted.own().find(|held| held.is(space, address)) else { return };
-        // The pod's predecessor may still answer for a moment, so an identity keeps its address.
-        let stays_with_name = !answer.is_new
-            && self.state.returning_identity(&aborted.attachment, &aborted.pod).is_some();
         if !self.state.follows(Rule::KeepsBackAnswered)
-            || stays_with_name
             || self.state.owners_of(space, address).next().is_some()
         {
             return;
         }
         let key = AddressKey { space: space.clone(), address };
         self.write(Write::Cooling(key.clone(), None));
+        let has_identity =
+            self.state.returning_identity(&aborted.attachment, &aborted.pod).is_some();
         if answer.is_new
             && self.state.reservation_of(space, address).is_none()
             && self.state.may_keep_back(answer)
         {
             self.keep_back(key, answer, aborted);
+        } else if has_identity && !answer.is_new {
+            // The pod's predecessor may have answered, so the address still waits for its name.
+            self.cool_down(held, aborted, true);
         } else {
-            self.cool_down(held, &Allocation { pod: Pod::default(), ..aborted.clone() });
+            self.cool_down(held, &Allocation { pod: Pod::default(), ..aborted.clone() }, true);
         }
     }
 

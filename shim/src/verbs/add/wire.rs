@@ -8,7 +8,6 @@ use quorate_netconf::cni::Failure;
 use quorate_netconf::config::address::parse_cidr;
 use quorate_netconf::config::probe::{MainPlugin, Probe};
 use quorate_proto::reason::ADDRESS_ANSWERS;
-use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1::{self, AddressSource};
 
 use super::{Call, checks};
@@ -90,16 +89,18 @@ impl Call {
         if assigned.iter().any(|it| it.source == AddressSource::Unspecified) {
             return skipped("it needs cluster version 4: run `quoratectl cluster upgrade`");
         }
-        if Instant::now() + Probe::time_needed(settings.wait.unwrap_or(probe::ANNOUNCING))
-            > self.deadline
-        {
+        let needed = Probe::time_needed(settings.wait.unwrap_or(probe::ANNOUNCING));
+        let Some(spare_time) =
+            self.deadline.saturating_duration_since(Instant::now()).checked_sub(needed)
+        else {
             return skipped("the ADD has too little time left");
-        }
+        };
         let request = probe::Request {
             netns: self.netns.clone(),
             ifname: self.attachment.ifname.clone(),
             addresses: assigned.iter().map(|it| it.address).collect(),
             settings,
+            spare_time,
         };
         timeout_at(self.deadline, probe::run(request))
             .await
@@ -112,24 +113,21 @@ impl Call {
         answers: &[v1::ProbeAnswer],
         kept_back: Option<&[String]>,
     ) -> Failure {
-        let each = answers
-            .iter()
-            .map(|it| format!("{} uses {}: {}", it.mac, it.address, self.advice(it, kept_back)));
-        failure::of_node(ADDRESS_ANSWERS, &self.pools, &Vec::from_iter(each).join("; "), &"")
-    }
-
-    fn advice(&self, answer: &v1::ProbeAnswer, kept_back: Option<&[String]>) -> String {
-        let v1::ProbeAnswer { space, address, is_new, .. } = answer;
-        let for_another = match kept_back {
-            Some(all) if all.contains(address) => return "it is reserved now, and the next try gets another".to_owned(),
-            Some(_) if *is_new => return "too many addresses answer, so it is not reserved. Check the device for proxy ARP".to_owned(),
-            None if *is_new => return "the cluster did not answer, so it is not reserved. The ADD is retried".to_owned(),
-            _ if self.addressing.requested.iter().any(|it| it.to_string() == *address) => "request another one".to_owned(),
-            _ if space == DEFAULT_SPACE => format!("give the pod another one: `quoratectl reservation create {address}`"),
-            _ => format!("give the pod another one: `quoratectl reservation create {address} --space {space}`"),
-        };
-        format!(
-            "that may be the pod's predecessor. If this lasts, take the address from the device, or {for_another}"
-        )
+        let sentences = answers.iter().map(|v1::ProbeAnswer { address, mac, is_new, .. }| {
+            let result = match kept_back {
+                Some(all) if all.contains(address) => "The address is reserved now, and the retry gets another",
+                Some(_) if *is_new => {
+                    "Probes have reached a limit, so the address is not reserved. The retry gets another; if that \
+                     fails too, check the device for proxy ARP"
+                }
+                None if *is_new => "The cluster did not answer, so the address is not reserved yet. The ADD is retried",
+                _ => {
+                    "That may be the pod's predecessor, so the ADD is retried. If the pod asks for this address or has a \
+                     reservation for it, change that, or the address of the device"
+                }
+            };
+            format!("{mac} uses {address}. {result}")
+        });
+        failure::of_node(ADDRESS_ANSWERS, &self.pools, &Vec::from_iter(sentences).join(". "), &"")
     }
 }

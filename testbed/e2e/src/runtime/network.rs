@@ -56,6 +56,13 @@ impl Network {
         self
     }
 
+    /// The configuration that a runtime passes to its main plugin.
+    pub(crate) fn of_main_plugin(&self) -> Value {
+        let mut config = self.plugins[0].clone();
+        (config["cniVersion"], config["name"]) = (json!("1.0.0"), json!(self.name));
+        config
+    }
+
     /// Its name.
     pub(crate) fn name(&self) -> &str {
         &self.name

@@ -85,6 +85,8 @@ scenarios! {
         "a pod comes back on a bridge with its addresses: a neighbour learns its new MAC address at once";
     "proxy-arp" => probes::proxy_arp():
         "a router answers for every address: 16 are reserved, and pods start once it is corrected";
+    "busy-bridge" => probes::busy_bridge():
+        "120 pods start on a bridge, 60 at a time, and every address answers: no probe misses that";
     "silent-target" => probes::silent_target():
         "the target pod of a migration neither probes nor announces";
     "certificates" => certificates::certificates(), tls:

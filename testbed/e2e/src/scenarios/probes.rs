@@ -134,7 +134,7 @@ pub(super) async fn foreign_owner(stage: &mut Stage) -> Result<()> {
         let pod = Pod::new(main);
         let event = lan.refused(stage, &pod).await?;
         error_contains(&event, &["ADDRESS_ANSWERS", &format!("{MAC} uses {v4}1")])?;
-        ensure!(event.contains(&format!("{MAC} uses {v6}1: it is reserved")), "{event}");
+        ensure!(event.contains(&format!("{MAC} uses {v6}1. The address is reserved")), "{event}");
         error_contains(&lan.refused(stage, &pod.again()).await?, &[&format!("{MAC} uses {v6}2")])?;
         stage.run(lan.at, &[pod.again().again()]).await?;
         ensure!(
@@ -200,6 +200,32 @@ pub(super) async fn proxy_arp(stage: &mut Stage) -> Result<()> {
     ensure!(addresses(stage).await? == ["10.83.0.1"], "the first address is not free again");
     lan.end(stage).await?;
     stage.exercised("a router answered 18 probes, and 16 addresses were reserved");
+    Ok(())
+}
+
+/// Calls the main plugin directly, since a runtime starts its pods too slowly to keep the kernel busy.
+const BURST: &str = r#"seq 120 | xargs -P 60 -I{} sh -c '
+  ip netns add burst-{}
+  for verb in ADD DEL; do
+    echo "$0" | CNI_COMMAND=$verb CNI_CONTAINERID=burst-{} CNI_NETNS=/run/netns/burst-{} CNI_IFNAME=net1 CNI_PATH=/opt/cni/bin /opt/cni/bin/bridge
+  done
+  ip netns delete burst-{}' "$0""#;
+
+pub(super) async fn busy_bridge(stage: &mut Stage) -> Result<()> {
+    let network = probing(Network::bridge("lan", &RANGES[..1]));
+    let lan = Lan::on_bridge(stage, "node-1", network.clone(), &[]).await?;
+    stage.run(lan.at, &[Pod::new("web")]).await?;
+    shell(&lan.device, "ip route add local 10.83.0.0/24 dev lo")?;
+    let machine = &stage.at(lan.at).machine;
+    // This thread also forwards the calls to the replicas.
+    let mut burst = tokio::process::Command::from(machine.command("sh")?);
+    let printed =
+        burst.args(["-c", BURST, &network.of_main_plugin().to_string()]).output().await?.stdout;
+    let answered = String::from_utf8(printed)?.matches("ADDRESS_ANSWERS").count();
+    ensure!(answered == 120, "only {answered} of 120 probes got their answer");
+    stage.check_count(1).await?;
+    lan.end(stage).await?;
+    stage.exercised("120 probes in a burst got their answers");
     Ok(())
 }
 

@@ -21,8 +21,9 @@ struct Cable {
 impl Cable {
     fn new() -> Result<Cable> {
         let cable = Cable { pod: Namespace::create()?, device: Namespace::create()? };
+        // The kernel is slow to notice the carrier of a veth pair whose ends have the same index.
         cable.device.ip(&format!(
-            "link add lan address {MAC} up type veth peer name eth0 netns {}",
+            "link add lan index 9 address {MAC} up type veth peer name eth0 netns {}",
             cable.pod.path()
         ))?;
         cable.device.ip("address add 10.20.0.1/24 dev lan")?;
@@ -57,10 +58,13 @@ async fn an_operator_sees_which_device_has_answered() -> Result<()> {
     let plugin = plugin(&cluster, json!({}))?;
     fails_with(
         &cable.add(&plugin, "a", "web")?,
-        &format!("{MAC} uses 10.20.0.1: it is reserved now"),
+        &format!("{MAC} uses 10.20.0.1. The address is reserved now"),
     )?;
     let explained = printed(&cluster, "explain shop/web")?;
-    assert!(explained.contains(&format!("{MAC} answers for 10.20.0.1")), "{explained}");
+    assert!(
+        explained.contains(&format!("device {MAC} uses 10.20.0.1, which is reserved now")),
+        "{explained}"
+    );
     assert_eq!(cable.add(&plugin, "b", "web")?.addresses()?, ["10.20.0.2"]);
     assert!(
         !cable.pod.ip("link show eth0")?.contains(",UP"),
@@ -75,6 +79,7 @@ async fn an_operator_sees_which_device_has_answered() -> Result<()> {
     )?;
     let doctor = printed(&cluster, "doctor")?;
     assert!(doctor.contains(&format!("{MAC} uses 10.20.0.1; found by local/n1")), "{doctor}");
+    assert!(!doctor.contains("lately"), "the pod runs, so nothing is left to do: {doctor}");
     let (_, metrics) = http::get(cluster.http(0), "/metrics").await?;
     assert!(
         metrics.contains(r#"quorate_pool_answered{space="default",pool="10.20.0.0/24"} 1"#),
@@ -93,21 +98,34 @@ async fn an_operator_sees_which_device_has_answered() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_keeps_its_address_until_an_operator_follows_the_advice() -> Result<()> {
+async fn an_answer_of_the_predecessor_takes_no_address_from_a_name() -> Result<()> {
     let (cluster, cable) = (Cluster::single().await?, Cable::new()?);
     let plugin = plugin(&cluster, json!({}))?;
     cable.device.ip("address delete 10.20.0.1/24 dev lan")?;
     assert_eq!(cable.add(&plugin, "a", "db-0")?.addresses()?, ["10.20.0.1"]);
-    plugin.delete("a")?;
+    plugin.run(Call { netns: &cable.pod.path(), ..Call::new("DEL", "a") })?.succeeded()?;
     cable.device.ip("address add 10.20.0.1/24 dev lan")?;
-    for container in ["b", "c"] {
+    fails_with(&cable.add(&plugin, "b", "db-0")?, "the pod's predecessor")?;
+    let doctor = printed(&cluster, "doctor -o json")?;
+    assert!(doctor.contains("uses 10.20.0.1, which is the pod's own address"), "{doctor}");
+    cable.device.ip("address delete 10.20.0.1/24 dev lan")?;
+    assert_eq!(cable.add(&plugin, "c", "db-0")?.addresses()?, ["10.20.0.1"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pod_keeps_a_reserved_address_until_an_operator_follows_the_advice() -> Result<()> {
+    let (cluster, cable) = (Cluster::single().await?, Cable::new()?);
+    let plugin = plugin(&cluster, json!({}))?;
+    cluster.ctl_line("reservation create 10.20.0.1 --identity shop/web")?;
+    for container in ["a", "b"] {
         fails_with(
-            &cable.add(&plugin, container, "db-0")?,
-            "`quoratectl reservation create 10.20.0.1`",
+            &cable.add(&plugin, container, "web")?,
+            "has a reservation for it, change that",
         )?;
     }
-    cluster.ctl_line("reservation create 10.20.0.1")?;
-    assert_eq!(cable.add(&plugin, "d", "db-0")?.addresses()?, ["10.20.0.2"]);
+    cluster.ctl_line("reservation delete 10.20.0.1")?;
+    assert_eq!(cable.add(&plugin, "c", "web")?.addresses()?, ["10.20.0.2"]);
     Ok(())
 }
 
@@ -136,7 +154,7 @@ async fn a_probe_that_cannot_run_does_not_fail_the_add() -> Result<()> {
     for (at, (change, ipam, why)) in [
         ((true, "link set eth0 name other"), json!({}), "has no Ethernet interface eth0"),
         ((true, "link set eth0 arp off"), json!({}), "that uses ARP"),
-        ((false, "link set lan down"), json!({}), "the probe is skipped"),
+        ((false, "link set lan down"), json!({"addTimeoutMs": 1_500}), "has no carrier"),
         (
             (false, "link set lan up"),
             json!({"probe": 4_000, "addTimeoutMs": 8_000}),

@@ -112,7 +112,7 @@ impl Apply<'_> {
             {
                 self.end_cool_down(space, address, Some((&ended.attachment, &ended.pod)));
                 let held = Assigned { kept, ..self.assign(&Pick { choice: &choice, address }) };
-                self.cool_down(&held, &ended);
+                self.cool_down(&held, &ended, false);
             }
         }
     }

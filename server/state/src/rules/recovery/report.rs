@@ -228,13 +228,11 @@ impl Apply<'_> {
                 self.give_up_subnet_with_gateway(space, address);
             }
             self.take_spare(space, address, &by.attachment, &by.pod);
+            self.forget_answer(space, address);
         }
         let pool = by.addresses.iter().zip(&by.pools).find(|(it, _)| *it == reported);
         let choice = self.pool_of_reported(reported, pool.map_or("", |(_, name)| name))?;
         self.end_cool_down(space, address, Some((&by.attachment, &by.pod)));
-        if is_used && by.running {
-            self.forget_answer(space, address);
-        }
         Some(self.assign(&Pick { choice: &choice, address }))
     }
 }

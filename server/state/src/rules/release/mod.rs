@@ -145,7 +145,7 @@ impl Apply<'_> {
             let waits = recovery::may_lack_pods(self.state) && !has_owner;
             let has_passed = !is_reported && !waits && self.bequeath(allocation, held);
             if !has_owner && !has_passed {
-                self.cool_down(held, allocation);
+                self.cool_down(held, allocation, false);
             }
         }
     }

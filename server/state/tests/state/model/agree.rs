@@ -184,7 +184,11 @@ fn resting(state: &State, model: &Model) {
             resting.waits_for.unwrap_or(&resting.pod_uid),
             "{address}"
         );
-        assert_eq!(cooling.rank, resting.rank, "{address}");
+        assert_eq!(
+            (cooling.rank, cooling.has_answered),
+            (resting.rank, resting.has_answered),
+            "{address}"
+        );
         assert_eq!(state.waits_for(cooling), resting.waits_for, "{address}");
     }
 }

@@ -95,6 +95,8 @@ pub(crate) struct Resting {
     pub(crate) pod_uid: String,
     pub(crate) waits_for: Option<&'static str>,
     pub(crate) rank: Rank,
+    /// A device has answered for it.
+    pub(crate) has_answered: bool,
 }
 
 /// A node's epoch and floor, its last seen boot with that boot's first epoch, the highest epoch
@@ -302,6 +304,7 @@ impl Model {
             .map(|pool| pool.spec.cool_down_ms)
             .max();
         let ms = match longest.unwrap_or(0) {
+            _ if resting.has_answered && longest.is_some() => WAIT_MS,
             0 => return 0,
             _ if resting.waits_for.is_some() => WAIT_MS,
             cool_down_ms => cool_down_ms,

@@ -6,7 +6,7 @@ use quorate_state::command::{Allocate, ProbeAnswer, ReservationSpec};
 use quorate_state::outcome::AddressSource;
 use quorate_state::types::{AttachmentKey, Pod};
 
-use super::{Holding, Model};
+use super::{Holding, Model, NANOS_A_MS, REUSE_AFTER_MS};
 use crate::sequence::names::returns_as;
 
 /// The end of the note of a probe's reservation. No step of an operator has it.
@@ -20,9 +20,16 @@ impl Model {
     /// Whether the request gets an address because of who asks.
     pub(super) fn is_meant_for(&self, ask: &Allocate, space: &str, address: IpAddr) -> bool {
         let had_it = self.resting.get(&(space.to_owned(), address)).is_some_and(|rest| {
-            rest.attachment == ask.attachment
-                || !rest.pod_uid.is_empty() && rest.pod_uid == ask.pod.uid
-                || rest.waits_for.is_some() && rest.waits_for == returns_as(&ask.pod, self.version)
+            let is_for_name =
+                rest.waits_for.is_some() && rest.waits_for == returns_as(&ask.pod, self.version);
+            match rest.has_answered {
+                true => is_for_name && self.clock < rest.released + REUSE_AFTER_MS * NANOS_A_MS,
+                false => {
+                    is_for_name
+                        || rest.attachment == ask.attachment
+                        || !rest.pod_uid.is_empty() && rest.pod_uid == ask.pod.uid
+                }
+            }
         });
         had_it || ask.requested.contains(&address) || self.reservation(space, address).is_some()
     }
@@ -46,7 +53,7 @@ impl Model {
         let ProbeAnswer { space, address, mac, is_new, .. } = answer.clone();
         let Some(given) = aborted.own().find(|it| it.is(&space, address)) else { return };
         let stays_with_name = !is_new && returns_as(&aborted.pod, self.version).is_some();
-        if self.version < 4 || stays_with_name || self.owner(&space, address).is_some() {
+        if self.version < 4 || self.owner(&space, address).is_some() {
             return;
         }
         self.resting.remove(&(space.clone(), address));
@@ -60,9 +67,11 @@ impl Model {
                 note,
             });
         } else {
-            self.give_up(
+            let pod = if stays_with_name { aborted.pod.clone() } else { Pod::default() };
+            self.give_up_as(
                 key,
-                &Holding { pod: Pod::default(), given: vec![given.clone()], ..aborted.clone() },
+                &Holding { pod, given: vec![given.clone()], ..aborted.clone() },
+                true,
             );
         }
     }

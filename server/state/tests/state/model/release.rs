@@ -108,6 +108,16 @@ impl Model {
 
     /// Addresses that have lost their last owner pass to another launcher pod, or cool down.
     pub(super) fn give_up(&mut self, key: &AttachmentKey, holding: &Holding) {
+        self.give_up_as(key, holding, false);
+    }
+
+    /// The same, also for addresses for which a device has answered.
+    pub(super) fn give_up_as(
+        &mut self,
+        key: &AttachmentKey,
+        holding: &Holding,
+        has_answered: bool,
+    ) {
         for given in &holding.given {
             if self.owner(&given.pool.space, given.address).is_some()
                 || self.pass_on(key, holding, given)
@@ -141,6 +151,7 @@ impl Model {
                     },
                     waits_for,
                     rank,
+                    has_answered,
                 },
             );
             if self.rests_until(&given.pool.space, given.address) <= self.clock {
