@@ -171,9 +171,10 @@ impl Decision<'_> {
         let of_answer = |answer: &ProbeAnswer| {
             self.changes.events.iter().find(|it| it.address == answer.address)
         };
-        let first = answers.iter().find_map(of_answer)?;
         let all = answers.iter().filter(|it| of_answer(it).is_some());
         let is_kept_back = |it: &ProbeAnswer| self.state.has_answered(&it.space, it.address);
+        // The event has the address that still needs attention, if there is one.
+        let first = of_answer(all.clone().min_by_key(|it| is_kept_back(it))?)?;
         let sentences = all.clone().map(|it| {
             let result = match it.is_new {
                 _ if is_kept_back(it) => "which is reserved now",

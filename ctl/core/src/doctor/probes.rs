@@ -33,9 +33,7 @@ pub(super) fn check(survey: &Survey) -> Option<Check> {
             Some(format!("{mac} uses {addresses}{space}; found by {}", NodeName { cluster, name }))
         })
     };
-    let refused = survey.refusals.iter().flatten().filter_map(|event| event.refused.as_ref());
-    let unreserved = refused.filter(|it| it.reason == ADDRESS_ANSWERS && !it.kept_back);
-    let unreserved = BTreeSet::from_iter(unreserved.map(|it| it.message.clone()));
+    let unreserved = unreserved(survey);
     let is_shown = !devices.is_empty() || !unreserved.is_empty();
     let summary = format!("addresses that other devices use: {}", survey.answered.len());
     let check = Check::new("probes", Some(summary))
@@ -59,4 +57,17 @@ pub(super) fn check(survey: &Survey) -> Option<Check> {
             subjects(false),
         );
     is_shown.then_some(check)
+}
+
+/// The answers of the last minutes for addresses that are still not reserved, each with its pod.
+fn unreserved(survey: &Survey) -> BTreeSet<String> {
+    let reserved = BTreeSet::from_iter(survey.answered.iter().map(|it| (&it.space, &it.first)));
+    let subject = |event: &v1::Event| {
+        let refused =
+            event.refused.as_ref().filter(|it| it.reason == ADDRESS_ANSWERS && !it.kept_back)?;
+        let pod = event.pod.as_ref().filter(|pod| !pod.name.is_empty());
+        let pod = pod.map(|pod| format!("{}/{}: ", pod.namespace, pod.name)).unwrap_or_default();
+        (!reserved.contains(&(&event.space, &event.address))).then(|| pod + &refused.message)
+    };
+    survey.refusals.iter().flatten().filter_map(subject).collect()
 }

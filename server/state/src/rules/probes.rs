@@ -26,8 +26,9 @@ impl State {
         let Allocate { attachment, pod, requested, .. } = request;
         let index = self.family_index(space, Family::of(address));
         let had_it = index.and_then(|it| it.cooling.get(&number(address))).is_some_and(|cooling| {
-            // The pod's predecessor has had time to end, so whatever still answers is another device.
+            // The pod's predecessor has had time to end, so another device answers. But on an unreported node it may run on.
             let is_doubtful = cooling.has_answered
+                && !self.avoids_unreported()
                 && cooling.released.plus_ms(FORCED_REUSE_AFTER_MS) <= self.clock();
             let (identity, waiter) =
                 (self.returning_identity(attachment, pod), cooling.waiter.stored());
@@ -125,7 +126,7 @@ impl Apply<'_> {
             first: address,
             last: address,
             identity: None,
-            note: format!("{mac} answered a probe"),
+            note: format!("{mac} answered a probe; keep this until that device is gone"),
         };
         let found_by = aborted.attachment.node.clone();
         let responder = Some(Responder { mac, found_by, wall_ms: self.at.wall_ms });

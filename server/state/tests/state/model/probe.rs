@@ -10,7 +10,7 @@ use super::{Holding, Model, NANOS_A_MS, REUSE_AFTER_MS};
 use crate::sequence::names::returns_as;
 
 /// The end of the note of a probe's reservation. No step of an operator has it.
-const NOTE: &str = " answered a probe";
+const NOTE: &str = " answered a probe; keep this until that device is gone";
 
 pub(super) fn is_of_probe(reservation: &ReservationSpec) -> bool {
     reservation.note.ends_with(NOTE)
