@@ -14,6 +14,7 @@
 pub mod backup;
 #[cfg(feature = "grpc")]
 mod codec;
+mod event;
 pub mod identity;
 pub mod limits;
 pub mod mac;

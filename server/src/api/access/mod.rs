@@ -245,11 +245,12 @@ fn check_scope(
                 .cluster()
                 .is_some_and(|own| caller.is_node(own, name) && was_named(own, cluster))
     };
+    let is_controller_of =
+        |cluster: &str| caller.role() == Role::Controller && caller.name() == cluster;
     message.scopes().try_for_each(|scope| match scope {
-        Scope::Pools if caller.role() == Role::Controller && caller.name() == controllers.pools => {
-            Ok(())
-        }
-        Scope::Pools => Err(Denied::Pools { caller: caller.clone() }),
+        Scope::Pools | Scope::AddressesOf(_) if is_controller_of(&controllers.pools) => Ok(()),
+        Scope::AddressesOf(cluster) if is_controller_of(cluster) => Ok(()),
+        Scope::Pools | Scope::AddressesOf(_) => Err(Denied::Pools { caller: caller.clone() }),
         Scope::Cluster(name) if caller.role() != Role::Node && caller.name() == name => Ok(()),
         Scope::Healing if caller.role() == Role::Controller => {
             match caller.name() == controllers.healing {

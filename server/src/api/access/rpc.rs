@@ -67,9 +67,11 @@ impl Rpc {
             // Replicas call it for their own readiness check.
             Rpc::Ping => &[Node, Admin, Peer],
             // A controller may do this only for its own cluster, or if it is the one for pools.
-            Rpc::ListPools | Rpc::ListAddresses | Rpc::ListReservations | Rpc::ListLabels => {
-                &[Viewer, Admin, Controller]
-            }
+            Rpc::ListPools
+            | Rpc::ListAddresses
+            | Rpc::ListReservations
+            | Rpc::ListLabels
+            | Rpc::Watch => &[Viewer, Admin, Controller],
             Rpc::ApplyPools
             | Rpc::DeletePool
             | Rpc::DeleteReservation
@@ -99,7 +101,6 @@ impl Rpc {
             | Rpc::ListEvents
             | Rpc::Explain
             | Rpc::ListHandovers
-            | Rpc::Watch
             | Rpc::Reflection(_) => &[Viewer, Admin],
             Rpc::CreatePool
             | Rpc::UpdatePool
@@ -169,7 +170,10 @@ mod tests {
             "Ipam" => &[Node, Admin],
             "Admin" if method == "Backup" => &[Admin, Backup],
             "Admin" if method == "ListNodes" => &[Viewer, Admin, Role::Cluster, Controller],
-            "Admin" if ["ListPools", "ListAddresses", "ListReservations"].contains(&method) => {
+            "Admin"
+                if ["ListPools", "ListAddresses", "ListReservations", "Watch"]
+                    .contains(&method) =>
+            {
                 &[Viewer, Admin, Controller]
             }
             "Admin" if ["ApplyPools", "DeletePool", "DeleteReservation"].contains(&method) => {

@@ -13,6 +13,8 @@ pub enum Scope<'a> {
     Cluster(&'a str),
     /// Single pools and reservations, which all clusters share.
     Pools,
+    /// The addresses that the pods of this Kubernetes cluster use.
+    AddressesOf(&'a str),
     /// The replacement of a lost cluster, and the nodes of all Kubernetes clusters.
     Healing,
 }
@@ -29,6 +31,12 @@ fn of_attachment(attachment: &Option<v1::Attachment>) -> Scope<'_> {
 
 fn cluster_of(node: &Option<v1::Node>) -> Scope<'_> {
     Scope::Cluster(node.as_ref().map_or("", |node| &node.cluster))
+}
+
+/// Whether these kinds of events leave out the calls of operators, and the pods of other clusters.
+fn is_about_owners(kinds: &[i32]) -> bool {
+    let of_owners = v1::EventKind::OF_OWNERS.map(i32::from);
+    !kinds.is_empty() && kinds.iter().all(|kind| of_owners.contains(kind))
 }
 
 macro_rules! scoped {
@@ -61,7 +69,16 @@ scoped! { LabelNodeRequest ListLabelsRequest RetireDeletedNodeRequest ReleaseSub
 scoped! { ListPoolsRequest: |_| empty() }
 scoped! { ApplyPoolsRequest: |it| once(if it.prune { Scope::Cluster("") } else { Scope::Pools }) }
 scoped! { DeletePoolRequest DeleteReservationRequest: |_| once(Scope::Pools) }
-scoped! { ListReservationsRequest ListAddressesRequest BackupSettingsRequest: |_| once(Scope::Pools) }
+scoped! { ListReservationsRequest BackupSettingsRequest: |_| once(Scope::Pools) }
+// For DNS names, each controller reads and follows the addresses of its own pods.
+scoped! { ListAddressesRequest: |it| once(match &it.node {
+    Some(node) if !it.resting && !it.free => Scope::AddressesOf(&node.cluster),
+    _ => Scope::Pools,
+}) }
+scoped! { WatchRequest: |it| once(match &it.filter {
+    Some(filter) if is_about_owners(&filter.kinds) => cluster_of(&filter.node),
+    _ => Scope::Cluster(""),
+}) }
 scoped! { RegisterClusterRequest: |it| once(Scope::Cluster(it.cluster.as_ref().map_or("", |one| &one.name))) }
 // The token or the caller's own certificate says which node is meant, if any.
 scoped! { EnrolRequest CheckCertificateRequest RenewCertificateRequest: |_| empty() }
@@ -91,6 +108,7 @@ macro_rules! about_all {
     (@ DeleteReservationRequest) => {};
     (@ ListReservationsRequest) => {};
     (@ ListAddressesRequest) => {};
+    (@ WatchRequest) => {};
     (@ $request:ident) => {
         scoped! { $request: |_| once(Scope::Cluster("")) }
     };

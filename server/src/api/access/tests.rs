@@ -154,6 +154,35 @@ fn a_controller_never_prunes_and_names_its_own_cluster() {
 }
 
 #[test]
+fn each_controller_reads_and_follows_only_the_addresses_of_its_own_pods() {
+    use v1::EventKind::{Allocated, Lost, Operation, Refused};
+    let (west, of_pools) =
+        (identity("quorate://controller/west"), identity("quorate://controller/c"));
+    let node = |cluster: &str| Some(v1::Node { cluster: cluster.into(), name: String::new() });
+    let list = |node| v1::ListAddressesRequest { node, ..Default::default() };
+    assert_eq!(check_node(&west, &list(node("west"))), Ok(()));
+    let cooling = v1::ListAddressesRequest { resting: true, ..list(node("west")) };
+    let free = v1::ListAddressesRequest { free: true, ..list(node("west")) };
+    for request in [list(None), list(node("")), list(node("east")), cooling, free] {
+        assert!(check_node(&west, &request).is_err(), "{request:?}");
+        assert_eq!(check_node(&of_pools, &request), Ok(()));
+    }
+    let may_watch = |node, kinds: &[v1::EventKind]| {
+        let kinds = kinds.iter().map(|&kind| kind.into()).collect();
+        let filter = Some(v1::EventFilter { node, kinds, ..Default::default() });
+        check_node(&west, &v1::WatchRequest { filter, ..Default::default() }).is_ok()
+    };
+    assert!(may_watch(node("west"), &v1::EventKind::OF_OWNERS));
+    assert!(!may_watch(node("west"), &[]));
+    for other in [None, node(""), node("east")] {
+        assert!(!may_watch(other, &[Allocated]));
+    }
+    for kind in [Lost, Operation, Refused] {
+        assert!(!may_watch(node("west"), &[Allocated, kind]));
+    }
+}
+
+#[test]
 fn the_right_to_heal_is_apart_from_that_to_change_pools() {
     for (caller, may) in
         [("controller/healer", true), ("controller/c", false), ("cluster/healer", false)]

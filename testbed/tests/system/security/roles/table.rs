@@ -35,7 +35,7 @@ fn group(service: &str, method: &str) -> &'static str {
         (_, "BackupSettings") => "settings",
         (_, "ListPools") => "pools",
         (_, "ListLabels") => "labels",
-        (_, "ListAddresses" | "ListReservations") => "holders",
+        (_, "ListAddresses" | "ListReservations" | "Watch") => "holders",
         (_, "ApplyPools" | "DeletePool" | "DeleteReservation") => "declare",
         ("Controller", _) | (_, "LabelNode" | "PublishNodeList") => "control",
         ("Recovery", _) => "heal",
@@ -132,6 +132,12 @@ fn message(method: &str, local: &TokenSigner) -> Vec<u8> {
         }
         "ListNodes" => {
             v1::ListNodesRequest { cluster: "local".into(), ..Default::default() }.encode_to_vec()
+        }
+        "ListAddresses" => v1::ListAddressesRequest { node, ..Default::default() }.encode_to_vec(),
+        "Watch" => {
+            let kinds = v1::EventKind::OF_OWNERS.map(i32::from).into();
+            let filter = Some(v1::EventFilter { node, kinds, ..Default::default() });
+            v1::WatchRequest { filter, ..Default::default() }.encode_to_vec()
         }
         "RegisterCluster" => local.registration("local").encode_to_vec(),
         // An empty request would move the leader.
