@@ -6,7 +6,7 @@
 #   scripts/setup.sh browser   also Chromium, for `make test-long`
 #   scripts/setup.sh console   also libfaketime, for `make console`
 #   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
-#   scripts/setup.sh kubernetes  the same without podman and MinIO, for the short test of the chart
+#   scripts/setup.sh kubernetes  the same without podman, MinIO and CoreDNS, for the short test of the chart
 #   scripts/setup.sh uml       also User-mode Linux, for `make e2e-vlans`
 #   scripts/setup.sh package   also the tools for `make package` and its test
 #   scripts/setup.sh release   also the tools for `make release`, `make publish` and their test
@@ -211,7 +211,7 @@ packages="$(
     test) missing_faults; missing_monitors; missing_meters
       have xz || echo xz-utils; have openssl || echo openssl; have script || echo bsdutils ;;
     browser) have chromedriver || echo chromium-driver ;;
-    e2e) missing_runtimes; missing_packers; have podman || echo podman; have curl || echo curl
+    e2e) missing_runtimes; missing_packers; have podman || echo podman; have curl || echo curl; have dig || echo bind9-dnsutils
       installed python3-grpcio || echo python3-grpcio ;;
     kubernetes) missing_runtimes; missing_packers ;;
     uml) have linux.uml || echo user-mode-linux; have modprobe || echo kmod ;;
@@ -258,6 +258,7 @@ case "$level" in
   test) have cargo-nextest || ! have micromamba || conda_install nextest cargo-nextest ;;
   arm64) [ -d "$(rustc --print target-libdir --target aarch64-unknown-linux-gnu)" ] || [ -d "$QUORATE_TOOLS/rust-arm64/bin" ] ||
     conda_install rust-arm64 rust=1.94 rust-std-aarch64-unknown-linux-gnu=1.94 ;;
+  e2e) have coredns || conda_install coredns coredns ;;&
   e2e) have minio || conda_install minio minio-server ;;&
   e2e | kubernetes) have kube-apiserver && have kubelet && have etcd ||
     conda_install kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd ;;

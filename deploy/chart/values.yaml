@@ -140,6 +140,10 @@ controller:
   # -- Copy the labels of nodes that pools use. That replaces those of `quoratectl node label`.
   # @ {type: [boolean, "null"]}
   labels: true
+  # -- Give pods DNS names on additional networks. The controller may then read all Services and pods, and write all
+  # EndpointSlices. See `docs/operate/names.md`.
+  # @ {type: [boolean, "null"]}
+  names: false
   # -- Take the empty subnets from deleted nodes, after `retireNodes.afterMinutes`. That frees no address.
   # @ {type: [boolean, "null"]}
   releaseSubnets: true

@@ -18,7 +18,7 @@ EVERYTHING = ",".join([
     "server.expose.type=LoadBalancer", "server.expose.annotations.a=1", "server.expose.sourceRanges={10.0.0.0/8}",
     *(f"server.expose.replicas[{i}].nodePort=3076{i},server.expose.replicas[{i}].annotations.a={i}" for i in range(5)),
     "controller.enabled=true", "controller.retireNodes.enabled=true", "controller.podAnnotations.a=1",
-    "controller.extraArgs[0]=--interval=10s",
+    "controller.extraArgs[0]=--interval=10s", "controller.names=true",
     "enrolment.days=366", f"tls.refuse={{controller/west,admin/a@b,node/east/*,cluster/west,sha256:{'0' * 64}}}",
     "networkPolicy.enabled=true", "networkPolicy.clientsFrom[0].ipBlock.cidr=10.0.0.0/16",
     "podMonitor.enabled=true", "podMonitor.labels.release=x", "prometheusRule.enabled=true", "grafanaDashboard.enabled=true"])
@@ -79,6 +79,7 @@ REFUSED = {
     "server.storage.size=8GB": "size", "agent.resources.limit.cpu=1": "limit", "tls.issuerRef.name=x": "certManager",
     f"{ON_CLAIM},{IN_S3}": "choose one", "backup.s3.url=s3://b": "secretName", "backup.s3.url=https://b": "url",
     "controller.retireNodes.enabled=true": "set both", f"{CONTROLLER},controller.retireNodes.afterMinutes=1": "afterMinutes",
+    "controller.names=true": "set both",
     "server.storage.type=emptyDir": "controller.enabled", "server.storage.type=emptydir": "emptyDir",
     f"{CONTROLLER},server.storage.type=emptyDir,controller.healing.enabled=false": "healing",
     f"{CONTROLLER},server.storage.type=emptyDir,server.storage.className=fast": "className",
@@ -199,7 +200,8 @@ def the_controller_has_only_its_own_rights(objects: Objects, facts: SimpleNamesp
               if role["metadata"]["name"].startswith(controller.name) for right in role["rules"]
               for resource in right["resources"] for verb in set(right["verbs"]) - {"get", "list", "watch"}}
     of_pools = {(f"{kind}{part}", "patch") for kind in ("pools", "reservations") for part in ("", "/status")}
-    if not writes <= {("events", "create"), ("secrets", "update"), *(() if "--no-pools" in arguments else of_pools)}:
+    of_names = {("endpointslices", verb) for verb in ("create", "update", "delete") if "--names" in arguments}
+    if not writes <= {("events", "create"), ("secrets", "update"), *of_names, *(() if "--no-pools" in arguments else of_pools)}:
         yield f"{controller} may do more than it needs: {sorted(writes)}"
     kept = [annotations(o).get("helm.sh/resource-policy") for o in objects.kind("CustomResourceDefinition")]
     if kept != ([] if "--no-pools" in arguments else ["keep", "keep"]):

@@ -7,6 +7,7 @@
 replicas: {{ $values.replicas | default 1 }}
 pools: {{ ne (toString $values.pools) "false" }}
 labels: {{ ne (toString $values.labels) "false" }}
+names: {{ $values.names | default false }}
 subnets: {{ ne (toString $values.releaseSubnets) "false" }}
 heals: {{ ne (toString $healing.enabled) "false" }}
 skips: {{ ne (toString $healing.skipUnknownNodes) "false" }}
@@ -18,6 +19,8 @@ podAnnotations: {{ $values.podAnnotations | default dict | toJson }}
 extraArgs: {{ $values.extraArgs | default list | toJson }}
 {{- else if $retire.enabled }}
 {{- fail "controller.retireNodes.enabled has no effect without controller.enabled: set both, or neither" }}
+{{- else if $values.names }}
+{{- fail "controller.names has no effect without controller.enabled: set both, or neither" }}
 {{- end }}
 {{- end }}
 

@@ -54,6 +54,9 @@ spec:
             {{- if not .labels }}
             - --no-labels
             {{- end }}
+            {{- if .names }}
+            - --names
+            {{- end }}
             {{- if not .heals }}
             - --no-healing
             {{- else if not .skips }}
@@ -116,6 +119,12 @@ rules:
   # Only in a recovery, for the addresses on nodes that are down.
   - { apiGroups: [""], resources: [pods], verbs: [list] }
   - { apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [get] }
+  {{- end }}
+  {{- if .names }}
+  # For DNS names. Whoever can write EndpointSlices can redirect any Service.
+  - { apiGroups: [""], resources: [services, pods], verbs: [list, watch] }
+  - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, create, update, delete] }
+  - { apiGroups: [events.k8s.io], resources: [events], verbs: [create] }
   {{- end }}
   {{- if .pools }}
   # `patch` is for its finalizer.

@@ -49,7 +49,7 @@ finish() {
 not_run=''
 case $* in
   '')
-    set -- install life reinstall backups enrolment controller healing healing-{empty-dir,one-replica} dra clusters host-network wrong-image-{helm,kustomize}
+    set -- install life reinstall backups enrolment controller names healing healing-{empty-dir,one-replica} dra clusters host-network wrong-image-{helm,kustomize}
     if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption shared-certificate upgrade; else not_run="adoption, shared-certificate and upgrade"; fi
     ;;
   --quick) set -- install ;;

@@ -73,15 +73,17 @@ impl ApiServer {
         until("the API server", PATIENCE * 4, is_up)
             .await
             .map_err(|why| why.context(server.process.tail(9)))?;
-        server.install().await.map(|()| server)
+        server
+            .send("POST", "/api/v1/namespaces", &json!({"metadata": {"name": "quorate"}}))
+            .await?;
+        server.install("controller.enabled=true").map(|()| server)
     }
 
-    async fn install(&self) -> Result<()> {
-        let arguments =
-            "template -n quorate --set controller.enabled=true -s templates/controller.yaml";
+    /// Applies the controller's objects as the chart makes them with these values, which are separated by commas.
+    pub fn install(&self, values: &str) -> Result<()> {
+        let arguments = format!("template -n quorate --set {values} -s templates/controller.yaml");
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/chart");
         let manifests = output_of(Command::new("helm").args(arguments.split(' ')).arg(chart))?;
-        self.send("POST", "/api/v1/namespaces", &json!({"metadata": {"name": "quorate"}})).await?;
         self.apply(&manifests)?;
         self.kubectl("wait --for condition=Established crd --all").map(drop)
     }
@@ -89,6 +91,11 @@ impl ApiServer {
     /// The kubeconfig of `admin` or `controller`.
     pub fn kubeconfig(&self, user: &str) -> PathBuf {
         self.folder.path().join(user)
+    }
+
+    /// An address at which it answers over plain HTTP, as to `admin`.
+    pub fn proxy(&self) -> &str {
+        &self.proxy
     }
 
     /// Runs `kubectl` with arguments that are separated by blanks.

@@ -21,7 +21,7 @@ use quorate_text::words::escape;
 use tokio::net::TcpListener;
 
 /// The values of the label `change`.
-const CHANGES: [&str; 8] = [
+const CHANGES: [&str; 9] = [
     "applied",
     "deleted",
     "status_written",
@@ -30,6 +30,7 @@ const CHANGES: [&str; 8] = [
     "subnets_released",
     "settings_kept",
     "healed",
+    "slice_written",
 ];
 
 /// A metric with so many labels.
@@ -48,6 +49,7 @@ pub(super) struct Health {
     succeeded: Labelled<1, Gauge>,
     changes: Labelled<1, Counter>,
     objects: Labelled<2, Gauge>,
+    services: Labelled<1, Gauge>,
     nodes: Gauge,
     deleted_nodes: Gauge,
 }
@@ -70,6 +72,11 @@ impl Default for Health {
             ),
             changes: add(all, "changes", "What it has changed in Quorate and Kubernetes"),
             objects: add(all, "objects", "Objects, by their condition Ready"),
+            services: add(
+                all,
+                "services",
+                "Services that ask for DNS names, by whether they are refused",
+            ),
             nodes: add(all, "nodes", "Nodes that Kubernetes has"),
             deleted_nodes: add(
                 all,
@@ -128,6 +135,12 @@ impl Health {
             self.objects.get_or_create(&[("kind", plural), ("ready", label)]).set(number(count));
         }
         lock(&self.unready).insert(plural, unready);
+    }
+
+    pub(super) fn set_services(&self, served: usize, refused: usize) {
+        for (label, count) in [("false", served), ("true", refused)] {
+            self.services.get_or_create(&[("refused", label)]).set(number(count));
+        }
     }
 
     /// What the leader shows in `doctor` and in its metrics.

@@ -1,4 +1,4 @@
-//! A cache of one kind of object, kept current by a watch: a few facts of each, by its name.
+//! A cache of one kind of object, kept current by a watch: a few facts of each, by its name or [`key`].
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -38,20 +38,38 @@ impl<T> Default for Mirror<T> {
     }
 }
 
+/// Why a watch has ended.
+#[derive(Clone)]
+pub(super) struct Failure {
+    pub(super) why: String,
+    /// The API server does not understand the selector.
+    pub(super) is_bad_request: bool,
+}
+
+/// The key of an object that has a namespace.
+pub(super) fn key(namespace: &str, name: &str) -> String {
+    format!("{namespace}/{name}")
+}
+
+fn key_of(object: &impl Resource) -> String {
+    object.namespace().map_or_else(|| object.name_any(), |it| key(&it, &object.name_any()))
+}
+
 /// The library's text for a refusal is a dump of its fields.
-fn explained(error: &watcher::Error) -> String {
+fn explained(error: &watcher::Error) -> Failure {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     let (InitialListFailed(kube::Error::Api(status))
     | WatchStartFailed(kube::Error::Api(status))
     | WatchFailed(kube::Error::Api(status))
     | WatchError(status)) = error
     else {
-        return error.to_string();
+        return Failure { why: error.to_string(), is_bad_request: false };
     };
-    match status.code {
+    let why = match status.code {
         404 => "their CRD is missing: run `helm upgrade`".to_owned(),
         _ => status.message.clone(),
-    }
+    };
+    Failure { why, is_bad_request: status.code == 400 }
 }
 
 impl<T: Facts> Mirror<T> {
@@ -73,18 +91,20 @@ impl<T: Facts> Mirror<T> {
         });
     }
 
-    /// Lists and watches for ever.
+    /// Lists and watches for ever the objects that a label selector finds. An empty one finds all.
     pub(super) async fn follow<K>(
         &self,
         (health, plural): (&Health, &'static str),
         api: impl Fn() -> Api<K>,
+        selector: &str,
         facts: impl Fn(K) -> T,
     ) where
         K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
     {
         health.expect_watch(plural);
         for pause in DefaultBackoff::default() {
-            let why = self.follow_once(api(), &facts, || health.record_watch(plural, None)).await;
+            let on_listed = || health.record_watch(plural, None);
+            let Failure { why, .. } = self.follow_once(api(), selector, &facts, on_listed).await;
             self.clear();
             health.record_watch(plural, Some(format!("cannot watch {plural}: {why}")));
             sleep(pause).await;
@@ -92,35 +112,42 @@ impl<T: Facts> Mirror<T> {
     }
 
     /// Returns the first error. The watcher could go on after it, but would not say when it is up to date again.
-    async fn follow_once<K>(
+    pub(super) async fn follow_once<K>(
         &self,
         api: Api<K>,
+        selector: &str,
         facts: impl Fn(K) -> T,
-        on_listed: impl Fn(),
-    ) -> String
+        mut on_listed: impl FnMut(),
+    ) -> Failure
     where
         K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
     {
-        let config = watcher::Config::default().page_size(PAGE_SIZE).timeout(LIMIT_S);
+        let config =
+            watcher::Config::default().labels(selector).page_size(PAGE_SIZE).timeout(LIMIT_S);
         let (mut events, mut partial) = (pin!(watcher::watcher(api, config)), None);
         loop {
             let limit = partial.as_ref().map_or(u32::MAX, |_| LIMIT_S);
             let event = match timeout(Duration::from_secs(limit.into()), events.next()).await {
                 Ok(Some(Ok(event))) => event,
                 Ok(Some(Err(error))) => return explained(&error),
-                Ok(None) | Err(_) => return format!("no answer within {LIMIT_S} s"),
+                Ok(None) | Err(_) => {
+                    return Failure {
+                        why: format!("no answer within {LIMIT_S} s"),
+                        is_bad_request: false,
+                    };
+                }
             };
             match event {
                 Event::Init => partial = Some(Listing::new()),
                 Event::InitApply(object) => {
-                    partial.get_or_insert_default().insert(object.name_any(), facts(object).into());
+                    partial.get_or_insert_default().insert(key_of(&object), facts(object).into());
                 }
                 Event::InitDone => {
                     self.0.send_replace(partial.take());
                     on_listed();
                 }
-                Event::Apply(object) => self.set(object.name_any(), Some(facts(object))),
-                Event::Delete(object) => self.set(object.name_any(), None),
+                Event::Apply(object) => self.set(key_of(&object), Some(facts(object))),
+                Event::Delete(object) => self.set(key_of(&object), None),
             }
         }
     }

@@ -1,11 +1,11 @@
 //! `quoratectl controller`: keeps Quorate in step with one Kubernetes cluster. No address depends on it.
 //!
 //! - `mirror`: what a watch knows of one kind of object; `nodes`: that of the Nodes.
-//! - `objects`, `labels`, `deleted`: the tasks of every day. Each works in rounds, and begins each round by reading Quorate.
+//! - `objects`, `labels`, `deleted`, `names`: the tasks of every day. Each works in rounds.
 //! - `settings`, `node_list`, `healing`: the tasks for a loss of the disks; `shown` and `catch_up` serve the last two.
 //! - `health`: the result of the last rounds, over HTTP.
 //!
-//! **Invariant:** a mirror only decides what to look at. Before a task changes Quorate, it asks the API server again. So
+//! **Invariant:** a mirror only decides what to look at. Before a task changes anything, it asks the API server again. So
 //! a controller that lags behind does not undo the work of a second one, and none needs to be elected.
 
 mod catch_up;
@@ -14,6 +14,7 @@ mod healing;
 mod health;
 mod labels;
 mod mirror;
+mod names;
 mod node_list;
 mod nodes;
 mod objects;
@@ -65,7 +66,8 @@ const MAX_NOTE: usize = 1024;
 /// Run the controller of a Kubernetes cluster; the Helm chart does this for you
 ///
 /// It makes pools and reservations match their objects, copies the labels of nodes that pools use, reports
-/// the nodes that Kubernetes no longer has, and heals a loss of the replicas' disks. See docs/operate/controller.md in the manual.
+/// the nodes that Kubernetes no longer has, heals a loss of the replicas' disks, and can give pods DNS names.
+/// See docs/operate/controller.md in the manual.
 #[derive(Debug, Args)]
 // The chart's `extraArgs` can repeat a flag.
 #[command(
@@ -82,6 +84,9 @@ pub struct ControllerArgs {
     /// Leave the labels of nodes as quoratectl node label has set them
     #[arg(long)]
     no_labels: bool,
+    /// Write the EndpointSlices of Services with the label ipam.quorate.io/network, so that pods have DNS names there
+    #[arg(long)]
+    names: bool,
     /// Leave the empty subnets of deleted nodes with them
     #[arg(long)]
     keep_subnets: bool,
@@ -159,9 +164,9 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
     let listener = listener.map_err(|why| ControllerError::Listen(address, why))?;
     let mut terminate = signal(SignalKind::terminate()).map_err(ControllerError::Signals)?;
     log::start(settings.log_format, "info");
-    let ControllerArgs { no_pools, no_labels, retire_nodes, .. } = settings;
+    let ControllerArgs { no_pools, no_labels, names, retire_nodes, .. } = settings;
     let (cluster, pools, labels) = (settings.cluster.as_str(), !no_pools, !no_labels);
-    tracing::info!(cluster, pools, labels, retire_nodes, "the controller starts");
+    tracing::info!(cluster, pools, labels, names, retire_nodes, "the controller starts");
     let (health, nodes, declared_keys, watched_keys, copied_keys) = Default::default();
     let controller = &Controller {
         settings,
@@ -188,6 +193,7 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
         () = Box::pin(deleted::run(controller)) => {}
         () = Box::pin(labels::run(controller)), if labels => {}
         () = Box::pin(objects::run(controller)), if pools => {}
+        () = Box::pin(names::run(controller)), if names => {}
         () = Box::pin(settings::run(controller, secrets())), if keeps_settings => {}
         () = Box::pin(node_list::run(controller)), if !no_healing => {}
         () = Box::pin(healing::run(controller, secrets())), if keeps_settings && !no_healing => {}
@@ -238,9 +244,10 @@ impl Controller {
     /// Logs what has happened to an object, and makes it an event. A lost event is not worth another round.
     async fn announce(&self, about: &ObjectReference, type_: EventType, reason: &str, note: &str) {
         let (kind, name) = (about.kind.as_deref(), about.name.as_deref());
+        let namespace = about.namespace.as_deref();
         match type_ {
-            EventType::Normal => tracing::info!(kind, name, reason, "{note}"),
-            EventType::Warning => tracing::warn!(kind, name, reason, "{note}"),
+            EventType::Normal => tracing::info!(kind, namespace, name, reason, "{note}"),
+            EventType::Warning => tracing::warn!(kind, namespace, name, reason, "{note}"),
         }
         let note = Some(note[..note.floor_char_boundary(MAX_NOTE)].to_owned());
         let (reason, action) = (reason.to_owned(), "Reconcile".to_owned());

@@ -47,7 +47,7 @@ pub(super) async fn follow(controller: &Controller) {
             // A listing with the old keys must not be completed.
             biased;
             _ = wanted.changed() => {}
-            () = controller.nodes.follow((&controller.health, NODES), api, facts) => {}
+            () = controller.nodes.follow((&controller.health, NODES), api, "", facts) => {}
         }
     }
 }

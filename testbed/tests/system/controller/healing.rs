@@ -16,11 +16,11 @@ use super::site::Site;
 use crate::replication::recover::lose;
 use crate::replication::recovery::{Container, RANGE};
 
-const HEALS: &str = "--kube-namespace=quorate --settings-namespace=kube-system --heal-after=1s --agents-call-within=1s";
+pub(super) const HEALS: &str = "--kube-namespace=quorate --settings-namespace=kube-system --heal-after=1s --agents-call-within=1s";
 const SECRETS: &str = "/api/v1/namespaces/kube-system/secrets";
 
 /// With the Secrets that the chart's hook makes, and two nodes.
-async fn start(replicas: usize) -> Result<(Site, Worker, Worker)> {
+pub(super) async fn start(replicas: usize) -> Result<(Site, Worker, Worker)> {
     let site = Site::with_replicas(replicas).await?;
     let mut hook = Command::new(site.cluster.binaries().ctl());
     output_of(hook.env("KUBECONFIG", site.api.kubeconfig("admin")).args([
@@ -53,12 +53,12 @@ async fn set_ready(site: &Site, node: &str, status: &str) -> Result<()> {
 }
 
 /// Waits until the settings of this moment are kept. A round may have begun earlier, or lose against the other controller.
-async fn until_kept(site: &Site) -> Result<()> {
+pub(super) async fn until_kept(site: &Site) -> Result<()> {
     site.rounds("settings", "ok", 6).await
 }
 
 /// Waits for more healings than the controllers had counted before.
-async fn until_healed(site: &Site, before: f64) -> Result<()> {
+pub(super) async fn until_healed(site: &Site, before: f64) -> Result<()> {
     let healed = async || {
         ensure!(site.metric("changes_total{change=\"healed\"}").await? > before);
         site.cluster.ready().await
@@ -66,7 +66,7 @@ async fn until_healed(site: &Site, before: f64) -> Result<()> {
     until("the healing", PATIENCE * 2, healed).await
 }
 
-async fn until_problem(site: &Site, part: &str) -> Result<()> {
+pub(super) async fn until_problem(site: &Site, part: &str) -> Result<()> {
     until_contains(part, async || Ok(http::get(&site.controllers[0].1, "/readyz").await?.1)).await
 }
 

@@ -3,6 +3,7 @@
 //! Each test checks many things, since an API server takes seconds to start. `testbed/e2e/kubernetes/` has real nodes.
 
 mod healing;
+mod names;
 mod nodes;
 mod objects;
 mod site;

@@ -178,10 +178,7 @@ async fn five_thousand_nodes_fit_into_100_mib() -> Result<()> {
     site.rounds("deleted_nodes", "ok", 2).await?;
     assert_eq!(site.metric("nodes ").await?, 5_000.0);
     assert_eq!(site.metric("changes_total{change=\"labels_copied\"}").await?, 5_000.0);
-    let status = std::fs::read_to_string(format!("/proc/{}/status", site.controllers[0].0.id()))?;
-    let peak =
-        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next());
-    let peak_mib = peak.context("no peak")?.parse::<u64>()? / 1_024;
+    let peak_mib = site.peak_mib()?;
     println!("the controller has needed at most {peak_mib} MiB");
     ensure!(peak_mib < 100);
     Ok(())

@@ -58,6 +58,15 @@ impl Site {
         Ok(())
     }
 
+    /// The most memory that the first controller has had, in MiB.
+    pub(super) fn peak_mib(&self) -> Result<u64> {
+        let status =
+            std::fs::read_to_string(format!("/proc/{}/status", self.controllers[0].0.id()))?;
+        let peak =
+            status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next());
+        Ok(peak.context("no peak")?.parse::<u64>()? / 1_024)
+    }
+
     /// The sum over all controllers of the series that begin like this, without `quorate_controller_`.
     pub(super) async fn metric(&self, start: &str) -> Result<f64> {
         let (start, mut sum) = (format!("quorate_controller_{start}"), 0.0);

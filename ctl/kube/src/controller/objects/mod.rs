@@ -81,7 +81,7 @@ pub(super) async fn run(controller: &Controller) {
     let mirrors = Kind::ALL.map(|kind| (kind, Mirror::default()));
     let watches = mirrors.iter().map(|(kind, mirror)| {
         let api = || api::of_kind(&controller.kubernetes, *kind);
-        mirror.follow((&controller.health, kind.plural()), api, |raw| Object::new(*kind, raw))
+        mirror.follow((&controller.health, kind.plural()), api, "", |raw| Object::new(*kind, raw))
     });
     let rounds = async {
         let [mut reservations, mut pools] =

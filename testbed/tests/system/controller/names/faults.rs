@@ -1,0 +1,168 @@
+//! Names while Quorate is down or heals, and beside a controller that lags behind.
+
+use anyhow::Result;
+use quorate_testbed::cluster::Cluster;
+use quorate_testbed::plugin::Call;
+use quorate_testbed::wait::until_true;
+use quorate_testbed::worker::{Namespace, Worker};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::super::healing::{HEALS, start, until_healed, until_kept, until_problem};
+use super::super::site::Site;
+use super::shop::{NETWORK, SELECTOR, WRITES, pod, service};
+use crate::replication::recover::lose;
+
+/// Starts a pod with the real plugin. It runs while the result lives.
+async fn run_on(site: &Site, worker: &Worker, name: &str) -> Result<Namespace> {
+    let (uid, namespace) = (site.create_pod(pod(name, "db")).await?.uid, Namespace::create()?);
+    let (args, netns) = (
+        &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={name};K8S_POD_UID={uid}"),
+        &namespace.path(),
+    );
+    worker.plugin.run(Call { args, netns, ..Call::new("ADD", name) })?.succeeded()?;
+    site.set_pod_ready(name, true).await.map(|()| namespace)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn names_stay_while_quorate_is_down_or_heals() -> Result<()> {
+    let (mut site, mut a, mut b) = start(1).await?;
+    site.open_shop()?;
+    site.start_controller(&format!("{HEALS} --names --interval=300ms"))?;
+    site.create_service(service("db", "app=db")).await?;
+    let _running = [run_on(&site, &a, "db-0").await?, run_on(&site, &a, "db-1").await?];
+    site.cluster.kill(0)?;
+    let old = site.cluster.copy_disk(0, "old")?;
+    site.cluster.restart_all().await?;
+    site.cluster.ready().await?;
+    let _later = run_on(&site, &b, "db-2").await?;
+    // So that the old disk does not catch up by its own first entries.
+    for number in 1..9 {
+        site.cluster.create_pool(&format!("pool-{number}"), &format!("10.{number}.0.0/24")).await?;
+    }
+    site.until_names("db", "db-0=10.20.0.1 db-1=10.20.0.2 db-2=10.20.0.3").await?;
+    until_kept(&site).await?;
+
+    site.cluster.for_all(Cluster::kill)?;
+    until_problem(&site, "Quorate does not answer, so the DNS names keep").await?;
+    site.remove_pod("db-1").await?;
+    site.set_pod_ready("db-0", false).await?;
+    site.until_names("db", "(db-0=10.20.0.1) db-2=10.20.0.3").await?;
+    site.set_pod_ready("db-0", true).await?;
+    let names = "db-0=10.20.0.1 db-2=10.20.0.3";
+    site.until_names("db", names).await?;
+    let unchanged = site.slices("db").await?;
+
+    for (healed, is_old) in [(0.0, true), (1.0, false)] {
+        [&mut a, &mut b].into_iter().try_for_each(|it| it.agent.kill())?;
+        if is_old {
+            site.cluster.restore_disk(0, &old)?;
+            site.cluster.restart_all().await?;
+        } else {
+            lose(&mut site.cluster, &[0]).await?;
+        }
+        a.restart(&site.cluster, &site.cluster.endpoints()).await?;
+        until_problem(&site, "Quorate is recovering, so the DNS names keep").await?;
+        site.rounds("names", "failed", 2).await?;
+        b.restart(&site.cluster, &site.cluster.endpoints()).await?;
+        until_healed(&site, healed).await?;
+        site.rounds("names", "ok", 2).await?;
+        assert_eq!(site.slices("db").await?, unchanged, "old disk: {is_old}");
+        until_kept(&site).await?;
+    }
+    let _new = run_on(&site, &b, "db-3").await?;
+    site.until_names("db", &format!("{names} db-3=10.20.0.4")).await
+}
+
+/// Passes a connection on to the API server, until the client starts a watch. That then shows nothing.
+async fn pass_all_but_watches(mut client: TcpStream, server: String) -> Result<()> {
+    let mut server = TcpStream::connect(server).await?;
+    let ((mut requests, mut to_client), (mut answers, mut to_server)) =
+        (client.split(), server.split());
+    let pass_requests = async {
+        let mut buffer = vec![0; 1 << 16];
+        while let length @ 1.. = requests.read(&mut buffer).await? {
+            if !String::from_utf8_lossy(&buffer[..length]).contains("watch=true") {
+                to_server.write_all(&buffer[..length]).await?;
+            }
+        }
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        passed = pass_requests => passed,
+        passed = copy(&mut answers, &mut to_client) => Ok(passed.map(drop)?),
+    }
+}
+
+/// Starts a controller whose mirrors keep what they have listed first.
+async fn start_lagging_controller(site: &mut Site) -> Result<()> {
+    let (listener, server) = (TcpListener::bind("127.0.0.1:0").await?, site.api.proxy().to_owned());
+    let mut config: Value = serde_json::from_slice(&std::fs::read(site.api.kubeconfig("admin"))?)?;
+    config["clusters"][0]["cluster"]["server"] =
+        json!(format!("http://{}", listener.local_addr()?));
+    let file = site.api.kubeconfig("lagging");
+    std::fs::write(&file, config.to_string())?;
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(pass_all_but_watches(client, server.clone()));
+        }
+    });
+    site.start_controller(&format!("--names --interval=100ms --kubeconfig={}", file.display()))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn a_controller_that_lags_behind_undoes_nothing() -> Result<()> {
+    let mut site = Site::shop().await?;
+    // Pods are listed for the small Services, and read one by one for the large one.
+    for (name, app) in
+        [("large", "large"), ("small", "small"), ("changed", "small"), ("dropped", "small")]
+    {
+        site.create_service(service(name, &format!("app={app}"))).await?;
+    }
+    for (app, count) in [("small", 2), ("large", 40)] {
+        for number in 0..count {
+            site.run_pod(pod(&format!("{app}-{number}"), app), &["v4"]).await?;
+        }
+    }
+    start_lagging_controller(&mut site).await?;
+    site.until_names("small", "small-0=10.1.0.1 small-1=10.1.0.2").await?;
+    until_true("40 names", async || Ok(site.names("large").await?.split(' ').count() == 40))
+        .await?;
+
+    site.start_controller("--names --interval=1m")?;
+    for app in ["small", "large"] {
+        site.remove_pod(&format!("{app}-0")).await?;
+        site.set_pod_ready(&format!("{app}-1"), false).await?;
+        site.run_pod(pod(&format!("{app}-new"), app), &["v4"]).await?;
+    }
+    let other_pods = json!({"metadata": {"annotations": {SELECTOR: "app=large"}}});
+    site.in_shop("PATCH", "services/changed", other_pods).await?;
+    site.in_shop("PATCH", "services/dropped", json!({"metadata": {"labels": {NETWORK: null}}}))
+        .await?;
+    site.create_service(service("added", "app=small")).await?;
+    let small = "(small-1=10.1.0.2) small-new=10.1.0.43";
+    for (service, names) in [("small", small), ("added", small), ("dropped", "")] {
+        site.until_names(service, names).await?;
+    }
+    until_true("the changes of the large Service", async || {
+        let large = site.names("large").await?;
+        let has_them = large.contains("(large-1=")
+            && !large.contains("large-0=")
+            && large.ends_with("large-new=10.1.0.44");
+        Ok(has_them && site.names("changed").await? == large)
+    })
+    .await?;
+
+    site.controllers.pop();
+    let all = async || {
+        anyhow::Ok(site.in_shop("GET", "endpointslices", Value::Null).await?["items"].take())
+    };
+    let before = (all().await?, site.metric(WRITES).await?);
+    site.rounds("names", "ok", 4).await?;
+    assert_eq!((all().await?, site.metric(WRITES).await?), before);
+    assert_eq!([site.names("small").await?, site.names("added").await?], [small, small]);
+    Ok(())
+}
