@@ -89,6 +89,7 @@ impl Default for Health {
         for change in CHANGES {
             drop(health.changes.get_or_create(&[("change", change)]));
         }
+        health.set_services(0, 0);
         health
     }
 }

@@ -58,6 +58,7 @@ within 30 prints "$first"$'\n'"$second" answers "$DOMAIN"
 pings db-0 db-1 "$second"
 pings db-1 db-0 "$first"
 prints "db-0.$DOMAIN." answers -x "$first"
+says "$first" manual names.md 'get endpointslices'
 
 step "dig prints what the manual shows"
 shown=$(sed -n '/^\$ dig/,/^```/p' "$ROOT/docs/operate/names.md" | sed '$d')
@@ -99,5 +100,5 @@ prints "$first" answers "$DOMAIN"
 step "the manual removes what an uninstall leaves"
 helm uninstall quorate --namespace quorate --no-hooks
 within 60 prints '' k get pods --selector app.kubernetes.io/component=controller --output name
-manual uninstall.md 'delete endpointslices'
+manual names.md 'delete endpointslices'
 within 30 prints '' answers "$DOMAIN"

@@ -114,6 +114,11 @@ impl Addresses {
             lines.clone().filter(|line| !lines.clone().any(|other| replaces(other, line)));
         current.map(|line| line.owned).collect()
     }
+
+    /// The network of each address of a pod.
+    pub(super) fn networks(&self, uid: &str) -> impl Iterator<Item = &str> {
+        self.0.get(uid).into_iter().flatten().map(|line| line.network.as_str())
+    }
 }
 
 impl Line {

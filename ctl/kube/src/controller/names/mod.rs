@@ -191,7 +191,7 @@ impl Task<'_> {
                             None
                         }
                         Err(failure) if failure.is_bad_request => {
-                            Some(Refusal::BadSelector(failure.why))
+                            Some(Refusal::BadSelector(request.selector.clone()))
                         }
                         Err(failure) => {
                             result =

@@ -17,17 +17,24 @@ pub(super) enum Notice {
     #[error("Quorate publishes no addresses: {0}")]
     Refused(Refusal),
     #[error(
-        "no pod in this namespace matches the selector \"{}\". If you expect some, correct the annotation {SELECTOR}",
-        shown(.0)
+        "no pod in the namespace {namespace} matches the selector \"{}\". If you expect some, correct the annotation {SELECTOR}",
+        shown(.selector)
     )]
-    NoPods(String),
+    NoPods { namespace: String, selector: String },
+    #[error("none of the pods runs, so there is no address to publish yet")]
+    NoRunningPods,
     #[error(
-        "Quorate has no address for any of the pods in the network \"{network}\" and the address space \"{}\". The label \
-         {NETWORK} must have the `name` from the network's CNI configuration, or a profile for DRANET. The annotation {SPACE} \
-         names another space. `quoratectl address list -o wide` shows both",
+        "the pods have no address in the network \"{network}\", but in \"{}\". Set the label {NETWORK} to the `name` from the \
+         network's CNI configuration, or to a profile for DRANET",
+        shown(&.found.join(", "))
+    )]
+    OtherNetwork { network: String, found: Vec<String> },
+    #[error(
+        "Quorate has no address for any of the pods in the address space \"{}\". If their network has another space, set the \
+         annotation {SPACE}. `quoratectl explain {pod}` shows what Quorate knows of one of them",
         shown(.space)
     )]
-    NoAddresses { network: String, space: String },
+    NoAddresses { space: String, pod: String },
     #[error(
         "the address {address} of pod {pod} is left out, because another pod owns it too. `quoratectl doctor` says what to do"
     )]
@@ -56,12 +63,12 @@ pub(super) enum Notice {
 /// keep the slices of its selector.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub(super) enum Refusal {
+    #[error("the Service has spec.selector, so Kubernetes manages its endpoints. {}", another())]
+    HasSelector,
     #[error(
-        "the Service has spec.selector, so DNS answers with the pods' first addresses. {}",
+        "the Service is not headless, so DNS does not answer with the addresses of pods. {}",
         another()
     )]
-    HasSelector,
-    #[error("the Service is not headless, and nodes may not reach this network. {}", another())]
     NotHeadless,
     #[error(
         "the label {NETWORK} is empty. Set it to the `name` from the network's CNI configuration"
@@ -76,7 +83,7 @@ pub(super) enum Refusal {
     )]
     LongSelector,
     #[error(
-        "the annotation {SELECTOR} is not a label selector: {}. Write it as for `kubectl get pods -l`, such as app=db,tier=sql",
+        "the annotation {SELECTOR} is not a label selector: \"{}\". Write it as for `kubectl get pods -l`, such as app=db,tier=sql",
         shown(.0)
     )]
     BadSelector(String),
@@ -100,7 +107,7 @@ impl Notice {
     pub(super) fn type_(&self) -> EventType {
         match self {
             // A Service is often created before its pods.
-            Notice::Published | Notice::NoPods(_) => EventType::Normal,
+            Notice::Published | Notice::NoPods { .. } | Notice::NoRunningPods => EventType::Normal,
             _ => EventType::Warning,
         }
     }

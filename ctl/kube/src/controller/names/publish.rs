@@ -72,16 +72,15 @@ pub(super) async fn group(
     for job in jobs {
         let (key, slices) = (job.service.key(), Slices::of(job.service, &all));
         match Box::pin(one(controller, &kubernetes, job, &slices, addresses.as_ref())).await {
-            Ok(notice) => {
-                outcome.done.extend(notice.filter(|_| addresses.is_some()).map(|it| (key, it)))
-            }
+            Ok(notice) => outcome.done.extend(notice.map(|it| (key, it))),
             Err(error) => outcome.error = Some(error.into()),
         }
     }
     outcome
 }
 
-/// Corrects the slices of a Service, and returns its state. `None` if it has met a newer object than it knew.
+/// Corrects the slices of a Service, and returns its state. `None` if it stays due: without `addresses`, or if it has met
+/// a newer object than it knew.
 async fn one(
     controller: &Controller,
     kubernetes: &Kubernetes,
@@ -91,7 +90,7 @@ async fn one(
 ) -> Result<Option<Notice>> {
     let mut wanted = slices.wanted(&job, addresses);
     // From the watched pods alone: one that is read now may have got its address after the addresses were read.
-    let notice = slices.notice(&job, &wanted);
+    let notice = addresses.map(|addresses| slices.notice(&job, &wanted, addresses));
     let changed = slices.changed_pods(&wanted);
     if !changed.is_empty() {
         drop(wanted);
@@ -112,12 +111,12 @@ async fn one(
             Err(error) if error.is_outdated() => return Ok(None),
             // A quota or a policy concerns only this Service. The next full round tries again.
             Err(KubernetesError::Refused { code: 400 | 403 | 422, message, .. }) => {
-                return Ok(Some(Notice::SliceRefused(message)));
+                return Ok(notice.and(Some(Notice::SliceRefused(message))));
             }
             Err(error) => return Err(error),
         }
     }
-    Ok(Some(notice))
+    Ok(notice)
 }
 
 /// Replaces what the mirror has of these pods by what the API server has. A list of thousands takes seconds, so a few

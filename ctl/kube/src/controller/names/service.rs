@@ -100,9 +100,7 @@ impl Request {
             "" => return Err(Refusal::NoSelector),
             long if long.len() > MAX_SELECTOR_BYTES => return Err(Refusal::LongSelector),
             // Kubernetes would stop reading there, and select more pods.
-            text if text.contains('\0') => {
-                return Err(Refusal::BadSelector("it has a NUL character".into()));
-            }
+            text if text.contains('\0') => return Err(Refusal::BadSelector(text.to_owned())),
             text => text.to_owned(),
         };
         Ok(Request {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointSlice};
@@ -10,11 +11,12 @@ use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
 use quorate_proto::identity::{LAUNCHER_PREFIX, is_pod_name};
 
+use super::super::mirror::key;
 use super::addresses::Addresses;
 use super::notice::Notice;
 use super::pods::PodFacts;
 use super::publish::Job;
-use super::service::ServiceFacts;
+use super::service::{Request, ServiceFacts};
 
 /// The label by which DNS finds the slices of a Service.
 pub(super) const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -27,6 +29,8 @@ const HEADLESS: &str = "service.kubernetes.io/headless";
 const MAX_ENDPOINTS: usize = 1_000;
 /// Longest label of a DNS name.
 const MAX_LABEL: usize = 63;
+/// Most networks that an event names.
+const MAX_NETWORKS: usize = 16;
 
 /// The slices that a Service has.
 pub(super) struct Slices<'a> {
@@ -110,21 +114,15 @@ impl<'a> Slices<'a> {
     }
 
     /// What the Service's event should say.
-    pub(super) fn notice(&self, job: &Job<'_>, wanted: &Wanted) -> Notice {
-        let runs = |pod: &PodFacts| pod.pod_ip.is_some() && !pod.is_terminating && !pod.is_finished;
+    pub(super) fn notice(&self, job: &Job<'_>, wanted: &Wanted, addresses: &Addresses) -> Notice {
         let foreign =
             self.others.iter().find(|it| !is_quorates(&it.metadata) && !it.endpoints.is_empty());
         if let Some(slice) = foreign {
             Notice::OtherSlice(slice.name_any())
         } else if let Some(left_out) = &wanted.left_out {
             left_out.clone()
-        } else if job.pods.is_empty() {
-            Notice::NoPods(job.request.selector.clone())
-        } else if wanted.endpoints.is_empty() && job.pods.values().any(|pod| runs(pod)) {
-            Notice::NoAddresses {
-                network: job.request.network.clone(),
-                space: job.request.space.clone(),
-            }
+        } else if wanted.endpoints.is_empty() {
+            why_empty(job, addresses)
         } else {
             Notice::Published
         }
@@ -179,6 +177,29 @@ impl Wanted {
         if self.endpoints.get(&address).is_none_or(|old| rank(old) < rank(&new)) {
             self.endpoints.insert(address, new);
         }
+    }
+}
+
+/// Why a Service has no endpoint.
+fn why_empty(job: &Job<'_>, addresses: &Addresses) -> Notice {
+    let (namespace, Request { network, space, selector, .. }) =
+        (&job.service.namespace, job.request);
+    let runs =
+        |pod: &&Arc<PodFacts>| pod.pod_ip.is_some() && !pod.is_terminating && !pod.is_finished;
+    let running = job.pods.values().filter(runs);
+    let found = BTreeSet::from_iter(running.clone().flat_map(|pod| addresses.networks(&pod.uid)));
+    match running.min_by_key(|pod| &pod.name) {
+        None if job.pods.is_empty() => {
+            Notice::NoPods { namespace: namespace.clone(), selector: selector.clone() }
+        }
+        None => Notice::NoRunningPods,
+        Some(pod) if found.is_empty() => {
+            Notice::NoAddresses { space: space.clone(), pod: key(namespace, &pod.name) }
+        }
+        Some(_) => Notice::OtherNetwork {
+            network: network.clone(),
+            found: found.into_iter().take(MAX_NETWORKS).map(str::to_owned).collect(),
+        },
     }
 }
 

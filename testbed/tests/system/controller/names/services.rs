@@ -34,15 +34,15 @@ async fn a_wrong_key_is_named_and_can_be_corrected(site: &Site) -> Result<()> {
     let cases = [
         ("annotations", SELECTOR, json!(null), refused, "is missing or empty"),
         ("annotations", SELECTOR, json!(" \n"), refused, "is missing or empty"),
-        ("annotations", SELECTOR, json!("app: db"), refused, "is not a label selector"),
+        ("annotations", SELECTOR, json!("app: db"), refused, "label selector: \"app: db\""),
         ("annotations", SELECTOR, json!("app=\u{1b}db"), refused, "is not a label selector"),
-        ("annotations", SELECTOR, json!("\0app=db"), refused, "NUL"),
+        ("annotations", SELECTOR, json!("\0app=db"), refused, "is not a label selector"),
         ("annotations", SELECTOR, json!(long), refused, "more than 2048 bytes"),
         ("annotations", SELECTOR, json!("app=bd"), "Normal NoPods", "the selector \"app=bd\""),
         ("annotations", SPACE, json!("a b"), refused, "has white space"),
         ("annotations", SPACE, json!("lab"), "Warning NoAddresses", "the address space \"lab\""),
         ("labels", NETWORK, json!(""), refused, "is empty"),
-        ("labels", NETWORK, json!("bleu"), "Warning NoAddresses", "the network \"bleu\""),
+        ("labels", NETWORK, json!("bleu"), "Warning OtherNetwork", "\"bleu\", but in \"blue\""),
     ];
     for (number, (map, key, value, kind, part)) in cases.into_iter().enumerate() {
         let name = &format!("wrong-{number}");
@@ -57,6 +57,17 @@ async fn a_wrong_key_is_named_and_can_be_corrected(site: &Site) -> Result<()> {
         assert_eq!(site.names(name).await?, DB);
     }
     ensure!(!site.events().await?.contains('\u{1b}'));
+    Ok(())
+}
+
+async fn nothing_is_called_published_before_a_pod_has_an_address(site: &Site) -> Result<()> {
+    site.create_service(service("early", "app=early")).await?;
+    site.until_notice("early", "Normal NoPods", "in the namespace shop").await?;
+    site.create_pod(pod("early-0", "early")).await?;
+    site.until_notice("early", "Normal NoRunningPods", "none of the pods runs").await?;
+    site.set_pod_ready("early-0", true).await?;
+    site.until_notice("early", "Warning NoAddresses", "`quoratectl explain shop/early-0`").await?;
+    ensure!(!site.events().await?.contains("early Normal Published"));
     Ok(())
 }
 
@@ -161,6 +172,7 @@ async fn a_wrong_service_gets_an_event_and_blocks_no_other() -> Result<()> {
     site.start_controller("--names --interval=1m")?;
     ordinary_services_are_refused(&site).await?;
     a_wrong_key_is_named_and_can_be_corrected(&site).await?;
+    nothing_is_called_published_before_a_pod_has_an_address(&site).await?;
     what_kubernetes_refuses_blocks_no_other(&site).await?;
     a_service_does_not_inherit_the_slices_of_its_name(&site).await?;
 
