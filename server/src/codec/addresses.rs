@@ -142,6 +142,7 @@ pub(crate) fn line(
             line.allocation = Some(view::allocation(&allocation));
             line.identity = identity_of(state, &allocation);
             line.shared = state.is_shared(space, address);
+            line.only_in_backup = state.is_only_in_backup(&allocation);
         }
         Hit::Cooling(cooling) => {
             line.identity = state.waits_for(cooling).unwrap_or_default().to_owned();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use kube::runtime::watcher::{self, DefaultBackoff, Event};
+use kube::runtime::watcher::{self, Event};
 use kube::{Api, Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
@@ -44,6 +44,14 @@ pub(super) struct Failure {
     pub(super) why: String,
     /// The API server does not understand the selector.
     pub(super) is_bad_request: bool,
+}
+
+impl Failure {
+    /// The time until the next attempt. It does not grow: once the API server is back, the address of a deleted pod can go
+    /// to another one within 5 s, and its DNS name must be gone by then.
+    pub(super) fn pause(&self) -> Duration {
+        Duration::from_secs(if self.is_bad_request { 60 } else { 1 })
+    }
 }
 
 /// The key of an object that has a namespace.
@@ -102,12 +110,12 @@ impl<T: Facts> Mirror<T> {
         K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
     {
         health.expect_watch(plural);
-        for pause in DefaultBackoff::default() {
+        loop {
             let on_listed = || health.record_watch(plural, None);
-            let Failure { why, .. } = self.follow_once(api(), selector, &facts, on_listed).await;
+            let failure = self.follow_once(api(), selector, &facts, on_listed).await;
             self.clear();
-            health.record_watch(plural, Some(format!("cannot watch {plural}: {why}")));
-            sleep(pause).await;
+            health.record_watch(plural, Some(format!("cannot watch {plural}: {}", failure.why)));
+            sleep(failure.pause()).await;
         }
     }
 

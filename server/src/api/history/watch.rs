@@ -25,8 +25,9 @@ use crate::types::Moment;
 
 /// How often a stream looks for new events.
 const POLL: Duration = Duration::from_millis(50);
-/// Time after which a response is sent without events. Clients are promised 5 s.
-const PROGRESS: Duration = Duration::from_secs(4);
+/// Time after which a response is sent without events. Clients are promised 5 s, but the controller has to notice sooner that
+/// the leader hangs.
+const PROGRESS: Duration = Duration::from_secs(1);
 /// Longest life of a stream. It keeps its connection open, and only a new one checks the certificate again.
 const LIFE: Duration = Duration::from_secs(3600);
 

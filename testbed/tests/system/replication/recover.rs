@@ -18,7 +18,7 @@ use quorate_testbed::worker::Worker;
 use super::recovery::{CALL, Container, RANGE, pool, with_two_nodes};
 
 /// Runs the command with a list of these nodes, and returns its result.
-pub(super) fn recover(cluster: &Cluster, nodes: &[&str], flags: &str) -> Result<String> {
+pub(crate) fn recover(cluster: &Cluster, nodes: &[&str], flags: &str) -> Result<String> {
     fs::write(
         cluster.folder().join("nodes"),
         String::from_iter(nodes.iter().map(|it| format!("local/{it}\n"))),

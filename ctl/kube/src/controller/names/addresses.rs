@@ -16,33 +16,14 @@ use super::NamesError;
 /// Time limit of a call. While Quorate is down, the names of deleted pods must still go in time.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The newest data that Quorate has shown.
-#[derive(Default)]
-pub(super) struct Newest {
-    incarnation: String,
-    index: u64,
-}
-
-impl Newest {
-    /// Quorate's incarnation, if its addresses are complete. They are not during a recovery, or while it runs on old
-    /// volumes and has not noticed that yet.
-    pub(super) async fn trusted_incarnation(&mut self, controller: &Controller) -> Result<String> {
-        let standing = timeout(PATIENCE, controller.standing()).await;
-        self.check(standing.map_err(|_elapsed| NamesError::NoAnswer)??).map_err(Error::from)
+/// Quorate's incarnation, unless it is recovering: its addresses are not complete then.
+pub(super) async fn trusted_incarnation(controller: &Controller) -> Result<String> {
+    let standing = timeout(PATIENCE, controller.standing()).await;
+    let standing = standing.map_err(|_elapsed| NamesError::NoAnswer)??;
+    if standing.recovering {
+        return Err(NamesError::Recovering.into());
     }
-
-    fn check(&mut self, standing: v1::ListNodesResponse) -> Result<String, NamesError> {
-        let v1::Header { incarnation, revision, .. } = standing.header.unwrap_or_default();
-        let index = revision.unwrap_or_default().index;
-        if standing.recovering {
-            return Err(NamesError::Recovering);
-        }
-        if incarnation == self.incarnation && index < self.index {
-            return Err(NamesError::OlderData);
-        }
-        *self = Newest { incarnation: incarnation.clone(), index };
-        Ok(incarnation)
-    }
+    Ok(standing.header.unwrap_or_default().incarnation)
 }
 
 /// An address at which a pod can be reached.
@@ -51,6 +32,8 @@ pub(super) struct Owned {
     pub(super) address: IpAddr,
     /// Another pod owns it too.
     pub(super) is_shared: bool,
+    /// Its node has not reported it since a restore.
+    pub(super) is_only_in_backup: bool,
 }
 
 /// An address of an allocation.
@@ -64,9 +47,14 @@ struct Line {
     is_guests: bool,
 }
 
-/// The addresses of some pods in one space, by their uids.
+/// The addresses of some pods in one space.
 #[derive(Default)]
-pub(super) struct Addresses(BTreeMap<String, Vec<Line>>);
+pub(super) struct Addresses {
+    by_uid: BTreeMap<String, Vec<Line>>,
+    incarnation: String,
+    /// The log index at which the last of them were read.
+    index: u64,
+}
 
 impl Addresses {
     /// Reads those of the pods with these uids. Fails unless Quorate still has that incarnation.
@@ -76,7 +64,7 @@ impl Addresses {
         (namespace, space): (&str, &str),
         uids: &BTreeSet<&str>,
     ) -> Result<Addresses> {
-        let mut all = Addresses::default();
+        let mut all = Addresses { incarnation: incarnation.to_owned(), ..Addresses::default() };
         let mut request = v1::ListAddressesRequest {
             space: space.to_owned(),
             node: Some(controller.node("")),
@@ -86,12 +74,11 @@ impl Addresses {
         loop {
             let page = controller.session.client.list_addresses(request.clone(), PATIENCE).await;
             let page = page.map_err(Error::call("addresses were not listed"))?;
-            if page.header.is_none_or(|header| header.incarnation != incarnation) {
-                return Err(NamesError::Recovering.into());
-            }
+            let header = page.header.filter(|header| header.incarnation == incarnation);
+            all.index = header.ok_or(NamesError::Recovering)?.revision.unwrap_or_default().index;
             for (uid, line) in page.addresses.into_iter().filter_map(Line::of) {
                 if uids.contains(uid.as_str()) {
-                    all.0.entry(uid).or_insert_with(|| Vec::with_capacity(1)).push(line);
+                    all.by_uid.entry(uid).or_insert_with(|| Vec::with_capacity(1)).push(line);
                 }
             }
             if !pages::turn(&mut request.page_token, page.next_page_token)? {
@@ -100,10 +87,24 @@ impl Addresses {
         }
     }
 
+    /// When they were read, as `INCARNATION/INDEX`.
+    pub(super) fn revision(&self) -> String {
+        format!("{}/{}", self.incarnation, self.index)
+    }
+
+    /// Whether Quorate has gone back behind that [revision](Addresses::revision). It then runs on old volumes, and has not
+    /// noticed that yet.
+    pub(super) fn are_older_than(&self, revision: &str) -> bool {
+        revision.rsplit_once('/').is_some_and(|(incarnation, index)| {
+            incarnation == self.incarnation && index.parse().is_ok_and(|it: u64| self.index < it)
+        })
+    }
+
     /// The addresses of a pod in a network. Of each interface, only the newest sandbox counts, and a guest's address
     /// takes the place of its launcher pod's.
     pub(super) fn of_pod(&self, uid: &str, network: &str) -> Vec<Owned> {
-        let lines = self.0.get(uid).into_iter().flatten().filter(|line| line.network == network);
+        let lines =
+            self.by_uid.get(uid).into_iter().flatten().filter(|line| line.network == network);
         let replaces = |other: &Line, line: &Line| {
             let is_same_family = other.owned.address.is_ipv4() == line.owned.address.is_ipv4();
             let is_its_guests =
@@ -117,7 +118,7 @@ impl Addresses {
 
     /// The network of each address of a pod.
     pub(super) fn networks(&self, uid: &str) -> impl Iterator<Item = &str> {
-        self.0.get(uid).into_iter().flatten().map(|line| line.network.as_str())
+        self.by_uid.get(uid).into_iter().flatten().map(|line| line.network.as_str())
     }
 }
 
@@ -135,7 +136,8 @@ impl Line {
         }
         let v1::Attachment { network, ifname, .. } = allocation.attachment?;
         let made = allocation.made.map(|stamp| (stamp.epoch, stamp.boot_ns));
-        let owned = Owned { address, is_shared: info.shared };
+        let owned =
+            Owned { address, is_shared: info.shared, is_only_in_backup: info.only_in_backup };
         Some((
             allocation.pod?.uid,
             Line { owned, network, ifname, made, is_guests: kept.is_some() },
@@ -167,7 +169,8 @@ mod tests {
             Line::of(v1::AddressInfo { address: words[0].into(), allocation, ..Default::default() })
         };
         let lines = lines.iter().filter_map(line).map(|(_, line)| line).collect();
-        let all = Addresses([(String::new(), lines)].into()).of_pod("", "blue");
+        let by_uid = [(String::new(), lines)].into();
+        let all = Addresses { by_uid, ..Addresses::default() }.of_pod("", "blue");
         Vec::from_iter(all.iter().map(|it| it.address.to_string())).join(" ")
     }
 
@@ -195,19 +198,11 @@ mod tests {
     }
 
     #[test]
-    fn older_data_is_not_trusted_until_a_recovery_has_ended() {
-        let mut newest = Newest::default();
-        let mut is_trusted = |incarnation: &str, index, recovering| {
-            let revision = Some(v1::Revision { index, position: 0 });
-            let header = Some(v1::Header {
-                incarnation: incarnation.into(),
-                revision,
-                ..Default::default()
-            });
-            newest.check(v1::ListNodesResponse { header, recovering, ..Default::default() }).is_ok()
-        };
-        assert!(is_trusted("1", 9, false) && is_trusted("1", 9, false));
-        assert!(!is_trusted("1", 7, false) && !is_trusted("1", 8, false));
-        assert!(!is_trusted("2", 3, true) && is_trusted("2", 4, false));
+    fn only_a_later_index_of_the_same_incarnation_shows_older_data() {
+        let read = Addresses { incarnation: "a".into(), index: 7, ..Addresses::default() };
+        assert!(read.are_older_than("a/8"));
+        for revision in [&read.revision(), "a/6", "b/8", "a/x", ""] {
+            assert!(!read.are_older_than(revision), "{revision}");
+        }
     }
 }

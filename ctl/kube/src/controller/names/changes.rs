@@ -5,18 +5,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_ctl_core::error::{Error, Result};
+use quorate_client::{CallError, Effect, Reason};
+use quorate_ctl_core::error::Error;
 use quorate_proto::v1::{self, EventKind};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::super::mirror::{Listing, key};
 use super::super::{Controller, GATHER};
+use super::NamesError;
 
 /// The name of this part in messages and metrics.
 const TASK: &str = "address_changes";
-/// The leader sends something every 5 s.
-const SILENCE: Duration = Duration::from_secs(6);
+/// The leader sends something every second. One that hangs must be left before its successor assigns a released address.
+const SILENCE: Duration = Duration::from_millis(1_500);
 /// Most pods that are remembered between two rounds.
 const MAX_CHANGED: usize = 10_000;
 
@@ -50,20 +52,39 @@ impl Changes {
 /// Watches for ever.
 pub(super) async fn follow(controller: &Controller, changes: &watch::Sender<Changes>) {
     loop {
-        let result = follow_once(controller, changes).await;
-        sleep(result.err().map_or(GATHER, |error| controller.end_round(TASK, Err(error)))).await;
+        let mut pause = GATHER;
+        if let Err(error) = follow_once(controller, changes).await {
+            let is_refused = error.effect == Effect::Refused;
+            let retry = controller.end_round(TASK, Err(explained(error)));
+            // Otherwise the client has already waited between its attempts.
+            if is_refused {
+                pause = retry;
+            }
+        }
+        sleep(pause).await;
     }
 }
 
+/// Earlier releases refuse the role, and advise another certificate. A refusal for the certificate itself has metadata.
+fn explained(error: CallError) -> Error {
+    if error.reason == Some(Reason::PermissionDenied) && error.metadata.is_empty() {
+        return NamesError::OldReplicas.into();
+    }
+    Error::call("changes of addresses cannot be watched")(error)
+}
+
 /// Returns when the stream ends, as with its leader. A new one starts with a full round, so it needs no position.
-async fn follow_once(controller: &Controller, changes: &watch::Sender<Changes>) -> Result<()> {
+async fn follow_once(
+    controller: &Controller,
+    changes: &watch::Sender<Changes>,
+) -> Result<(), CallError> {
     let session = &controller.session;
     let kinds = EventKind::OF_OWNERS.map(i32::from).into();
     let filter =
         Some(v1::EventFilter { node: Some(controller.node("")), kinds, ..Default::default() });
     let stream =
         session.client.watch(v1::WatchRequest { filter, ..Default::default() }, session.budget());
-    let mut stream = stream.await.map_err(Error::call("changes of addresses cannot be watched"))?;
+    let mut stream = stream.await?;
     changes.send_modify(|changes| changes.are_unknown = true);
     while let Ok(Ok(Some(response))) = timeout(SILENCE, stream.message()).await {
         controller.health.record(TASK, None);

@@ -26,7 +26,6 @@ use tokio::time::Instant;
 
 use super::mirror::{Listing, Mirror};
 use super::{AT_ONCE, Controller, GATHER, wait};
-use addresses::Newest;
 use changes::Changes;
 use notice::{Notice, Refusal};
 use pods::PodWatch;
@@ -54,6 +53,10 @@ enum NamesError {
         "Quorate has older data than before, so the DNS names keep their addresses. Run `quoratectl doctor`"
     )]
     OlderData,
+    #[error(
+        "the replicas do not tell the controller when an address is released, so its DNS name goes late. Upgrade them to release 0.4.0"
+    )]
+    OldReplicas,
 }
 
 impl PartError for NamesError {}
@@ -63,7 +66,6 @@ struct Task<'a> {
     controller: &'a Controller,
     /// The Services with the label, by `NAMESPACE/NAME`.
     entries: BTreeMap<String, Entry>,
-    newest: Newest,
     /// When all Services are compared again, also those without news.
     all_due: Instant,
     /// Slices may be left of a Service that is no longer served.
@@ -89,8 +91,8 @@ pub(super) async fn run(controller: &Controller) {
     let watch = services.follow((&controller.health, SERVICES), api, NETWORK, ServiceFacts::of);
     let rounds = async {
         let (mut listed, mut changed) = (services.subscribe(), changes.subscribe());
-        let (entries, newest, all_due) = (BTreeMap::new(), Newest::default(), Instant::now());
-        let mut task = Task { controller, entries, newest, all_due, must_sweep: true };
+        let (entries, all_due) = (BTreeMap::new(), Instant::now());
+        let mut task = Task { controller, entries, all_due, must_sweep: true };
         loop {
             // The watch reports its own failures.
             let listing = listed.wait_for(Option::is_some).await.map(|it| it.clone());
@@ -219,7 +221,7 @@ impl Task<'_> {
         if groups.is_empty() {
             return Ok(());
         }
-        let incarnation = self.newest.trusted_incarnation(self.controller).await;
+        let incarnation = addresses::trusted_incarnation(self.controller).await;
         let trusted = incarnation.as_deref().ok();
         let work = groups.into_values().map(|jobs| publish::group(self.controller, trusted, jobs));
         let outcomes: Vec<_> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;

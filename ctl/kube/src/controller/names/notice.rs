@@ -40,6 +40,11 @@ pub(super) enum Notice {
     )]
     SharedAddress { pod: String, address: IpAddr },
     #[error(
+        "the address {address} of pod {pod} is left out, because only a backup has it, and another pod may use it by now. This \
+         ends when the agent of its node reports. `quoratectl doctor` names the nodes that have not"
+    )]
+    OnlyInBackup { pod: String, address: IpAddr },
+    #[error(
         "link-local and loopback addresses are left out, because Kubernetes allows none in an EndpointSlice. Give the network \
          another range"
     )]

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
-use kube::runtime::watcher::DefaultBackoff;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
@@ -121,7 +120,7 @@ async fn follow(
     selector: &str,
     failure: &watch::Sender<Option<Failure>>,
 ) {
-    for pause in DefaultBackoff::default() {
+    loop {
         let mut turn = Some(TURNS.acquire().await);
         let on_listed = || {
             turn = None;
@@ -130,6 +129,7 @@ async fn follow(
         let why = mirror.follow_once(kubernetes.api(), selector, PodFacts::of, on_listed).await;
         drop(turn);
         mirror.clear();
+        let pause = why.pause();
         failure.send_replace(Some(why));
         sleep(pause).await;
     }

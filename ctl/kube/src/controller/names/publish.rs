@@ -15,6 +15,7 @@ use quorate_ctl_core::error::Error;
 
 use super::super::mirror::{Listing, key};
 use super::super::{AT_ONCE, Controller};
+use super::NamesError;
 use super::addresses::Addresses;
 use super::notice::Notice;
 use super::pods::PodFacts;
@@ -71,7 +72,11 @@ pub(super) async fn group(
     }
     for job in jobs {
         let (key, slices) = (job.service.key(), Slices::of(job.service, &all));
-        match Box::pin(one(controller, &kubernetes, job, &slices, addresses.as_ref())).await {
+        let mut trusted = addresses.as_ref();
+        if trusted.take_if(|read| slices.are_newer_than(read)).is_some() {
+            outcome.error = Some(NamesError::OlderData.into());
+        }
+        match Box::pin(one(controller, &kubernetes, job, &slices, trusted)).await {
             Ok(notice) => outcome.done.extend(notice.map(|it| (key, it))),
             Err(error) => outcome.error = Some(error.into()),
         }
@@ -97,7 +102,7 @@ async fn one(
         read_again(kubernetes, &mut job, changed).await?;
         wanted = slices.wanted(&job, addresses);
     }
-    let writes = slices.writes(&job, wanted);
+    let writes = slices.writes(&job, wanted, addresses);
     if !writes.is_empty() && !is_current(kubernetes, &job.service.name, Some(job.service)).await? {
         return Ok(None);
     }

@@ -12,7 +12,7 @@ use kube::api::ObjectMeta;
 use quorate_proto::identity::{LAUNCHER_PREFIX, is_pod_name};
 
 use super::super::mirror::key;
-use super::addresses::Addresses;
+use super::addresses::{Addresses, Owned};
 use super::notice::Notice;
 use super::pods::PodFacts;
 use super::publish::Job;
@@ -25,6 +25,8 @@ pub(super) const MANAGED_BY: (&str, &str) =
     ("endpointslice.kubernetes.io/managed-by", "ipam.quorate.io");
 /// kube-proxy does not watch slices with this label.
 const HEADLESS: &str = "service.kubernetes.io/headless";
+/// The annotation with the [revision](Addresses::revision) of a slice's addresses. There it outlasts the controller.
+const REVISION: &str = "ipam.quorate.io/revision";
 /// Kubernetes refuses a slice with more endpoints.
 const MAX_ENDPOINTS: usize = 1_000;
 /// Longest label of a DNS name.
@@ -71,6 +73,12 @@ impl<'a> Slices<'a> {
         Slices { own, others, published }
     }
 
+    /// Whether they were written from newer data than this.
+    pub(super) fn are_newer_than(&self, addresses: &Addresses) -> bool {
+        let mut revisions = self.own.iter().filter_map(|slice| slice.annotations().get(REVISION));
+        revisions.any(|revision| addresses.are_older_than(revision))
+    }
+
     /// One endpoint for each address of the pods. Without `addresses`, the pods keep those that are published.
     pub(super) fn wanted(&self, job: &Job<'_>, addresses: Option<&Addresses>) -> Wanted {
         let mut published: BTreeMap<&str, Vec<IpAddr>> = BTreeMap::new();
@@ -85,17 +93,10 @@ impl<'a> Slices<'a> {
                 continue;
             };
             for owned in addresses.of_pod(&pod.uid, &job.request.network) {
-                let address = owned.address;
-                // One of two owners may be only in a backup. The name stays with the pod that had it, and no other gets one.
-                if owned.is_shared
-                    && !pod.name.starts_with(LAUNCHER_PREFIX)
-                    && !before.contains(&address)
-                {
-                    wanted
-                        .left_out
-                        .get_or_insert(Notice::SharedAddress { pod: pod.name.clone(), address });
-                } else {
-                    wanted.add(job, pod, address);
+                // An address in doubt stays with the name that has it, and no other gets it.
+                match doubt(pod, owned).filter(|_| !before.contains(&owned.address)) {
+                    Some(doubt) => wanted.left_out = wanted.left_out.or(Some(doubt)),
+                    None => wanted.add(job, pod, owned.address),
                 }
             }
         }
@@ -130,7 +131,12 @@ impl<'a> Slices<'a> {
 
     /// The slices that must be written. One without endpoints must be deleted. An address stays in its slice, so that the
     /// change of one pod needs one write for each family.
-    pub(super) fn writes(&self, job: &Job<'_>, wanted: Wanted) -> Vec<EndpointSlice> {
+    pub(super) fn writes(
+        &self,
+        job: &Job<'_>,
+        wanted: Wanted,
+        addresses: Option<&Addresses>,
+    ) -> Vec<EndpointSlice> {
         let (mut left, ports) = (wanted.endpoints, &job.request.ports);
         let mut keep = |old: &EndpointSlice| {
             Vec::from_iter(old.endpoints.iter().filter_map(|it| left.remove(&address_of(it)?)))
@@ -161,6 +167,11 @@ impl<'a> Slices<'a> {
             fill(&mut slice.endpoints, address_type, &mut left);
             writes.push(slice);
         }
+        for slice in &mut writes {
+            slice
+                .annotations_mut()
+                .extend(addresses.map(|it| (REVISION.to_owned(), it.revision())));
+        }
         writes
     }
 }
@@ -178,6 +189,16 @@ impl Wanted {
             self.endpoints.insert(address, new);
         }
     }
+}
+
+/// Why another pod may use this address.
+fn doubt(pod: &PodFacts, owned: Owned) -> Option<Notice> {
+    let address = owned.address;
+    if owned.is_only_in_backup {
+        return Some(Notice::OnlyInBackup { pod: pod.name.clone(), address });
+    }
+    let has_two_owners = owned.is_shared && !pod.name.starts_with(LAUNCHER_PREFIX);
+    has_two_owners.then(|| Notice::SharedAddress { pod: pod.name.clone(), address })
 }
 
 /// Why a Service has no endpoint.

@@ -61,7 +61,7 @@ impl State {
     }
 
     /// Whether no report or ADD has named an allocation since the cluster lost data.
-    pub(crate) fn is_only_in_backup(&self, allocation: &Allocation) -> bool {
+    pub fn is_only_in_backup(&self, allocation: &Allocation) -> bool {
         let loss = self.cluster.recovering.or(self.cluster.last_loss);
         Some(allocation.revision) <= loss || self.is_skipped(allocation)
     }

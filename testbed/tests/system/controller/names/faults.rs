@@ -1,4 +1,4 @@
-//! Names while Quorate is down or heals, and beside a controller that lags behind.
+//! Names while Quorate or Kubernetes is down, after a recovery, and beside a controller that lags behind.
 
 use anyhow::Result;
 use quorate_testbed::cluster::Cluster;
@@ -6,22 +6,29 @@ use quorate_testbed::plugin::Call;
 use quorate_testbed::wait::until_true;
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 
 use super::super::healing::{HEALS, start, until_healed, until_kept, until_problem};
 use super::super::site::Site;
-use super::shop::{NETWORK, SELECTOR, WRITES, pod, service};
-use crate::replication::recover::lose;
+use super::shop::{NETWORK, Pod, SELECTOR, WRITES, pod, service};
+use crate::replication::recover::{lose, recover};
 
-/// Starts a pod with the real plugin. It runs while the result lives.
+/// Set while the API server is away.
+type Away = watch::Sender<Option<u32>>;
+
+/// Makes a sandbox with the real plugin. It runs while the result lives.
+fn add_on(worker: &Worker, Pod { name, uid }: &Pod, container: &str) -> Result<Namespace> {
+    let namespace = Namespace::create()?;
+    let args = &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={name};K8S_POD_UID={uid}");
+    let call = Call { args, netns: &namespace.path(), ..Call::new("ADD", container) };
+    worker.plugin.run(call)?.succeeded()?;
+    Ok(namespace)
+}
+
 async fn run_on(site: &Site, worker: &Worker, name: &str) -> Result<Namespace> {
-    let (uid, namespace) = (site.create_pod(pod(name, "db")).await?.uid, Namespace::create()?);
-    let (args, netns) = (
-        &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={name};K8S_POD_UID={uid}"),
-        &namespace.path(),
-    );
-    worker.plugin.run(Call { args, netns, ..Call::new("ADD", name) })?.succeeded()?;
+    let namespace = add_on(worker, &site.create_pod(pod(name, "db")).await?, name)?;
     site.set_pod_ready(name, true).await.map(|()| namespace)
 }
 
@@ -37,11 +44,11 @@ async fn names_stay_while_quorate_is_down_or_heals() -> Result<()> {
     let old = site.cluster.copy_disk(0, "old")?;
     site.cluster.restart_all().await?;
     site.cluster.ready().await?;
-    let _later = run_on(&site, &b, "db-2").await?;
     // So that the old disk does not catch up by its own first entries.
     for number in 1..9 {
         site.cluster.create_pool(&format!("pool-{number}"), &format!("10.{number}.0.0/24")).await?;
     }
+    let _later = run_on(&site, &b, "db-2").await?;
     site.until_names("db", "db-0=10.20.0.1 db-1=10.20.0.2 db-2=10.20.0.3").await?;
     until_kept(&site).await?;
 
@@ -60,6 +67,11 @@ async fn names_stay_while_quorate_is_down_or_heals() -> Result<()> {
         if is_old {
             site.cluster.restore_disk(0, &old)?;
             site.cluster.restart_all().await?;
+            // As after a power cut. The new controller would heal at once.
+            site.controllers.clear();
+            site.start_controller("--names --interval=300ms")?;
+            until_problem(&site, "Quorate has older data than before").await?;
+            site.start_controller(&format!("{HEALS} --interval=300ms"))?;
         } else {
             lose(&mut site.cluster, &[0]).await?;
         }
@@ -74,6 +86,34 @@ async fn names_stay_while_quorate_is_down_or_heals() -> Result<()> {
     }
     let _new = run_on(&site, &b, "db-3").await?;
     site.until_names("db", &format!("{names} db-3=10.20.0.4")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn an_address_that_only_a_backup_has_gets_no_new_name() -> Result<()> {
+    let (mut site, _a, mut b) = start(1).await?;
+    site.open_shop()?;
+    site.start_controller("--names --interval=300ms")?;
+    site.create_service(service("db", "app=db")).await?;
+    let _running = [run_on(&site, &b, "db-0").await?];
+    let moved = site.create_pod(pod("moved", "db")).await?;
+    site.set_pod_ready("moved", true).await?;
+    let first_sandbox = add_on(&b, &moved, "first")?;
+    site.cluster.ctl_line("backup kept.backup")?;
+    drop(first_sandbox);
+    b.plugin.delete("first")?;
+    site.cluster.ctl_line("reservation create 10.20.0.2")?;
+    let _second_sandbox = add_on(&b, &moved, "second")?;
+    let names = "db-0=10.20.0.1 moved=10.20.0.3";
+    site.until_names("db", names).await?;
+
+    b.agent.kill()?;
+    lose(&mut site.cluster, &[0]).await?;
+    recover(&site.cluster, &["a", "b"], "--backups kept.backup --wait 1s --skip-silent")?;
+    site.until_notice("db", "Warning OnlyInBackup", "10.20.0.2 of pod moved is left out").await?;
+    assert_eq!(site.names("db").await?, "db-0=10.20.0.1");
+    b.restart(&site.cluster, &site.cluster.endpoints()).await?;
+    site.until_names("db", names).await
 }
 
 /// Passes a connection on to the API server, until the client starts a watch. That then shows nothing.
@@ -96,20 +136,60 @@ async fn pass_all_but_watches(mut client: TcpStream, server: String) -> Result<(
     }
 }
 
-/// Starts a controller whose mirrors keep what they have listed first.
-async fn start_lagging_controller(site: &mut Site) -> Result<()> {
+/// Starts a controller that reaches the API server through `pass`, which gets a connection and the server's address.
+async fn start_controller_behind<F: Future<Output = Result<()>> + Send + 'static>(
+    site: &mut Site,
+    flags: &str,
+    pass: impl Fn(TcpStream, String) -> F + Send + 'static,
+) -> Result<()> {
     let (listener, server) = (TcpListener::bind("127.0.0.1:0").await?, site.api.proxy().to_owned());
     let mut config: Value = serde_json::from_slice(&std::fs::read(site.api.kubeconfig("admin"))?)?;
     config["clusters"][0]["cluster"]["server"] =
         json!(format!("http://{}", listener.local_addr()?));
-    let file = site.api.kubeconfig("lagging");
+    let file = site.api.kubeconfig("behind");
     std::fs::write(&file, config.to_string())?;
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(pass_all_but_watches(client, server.clone()));
+            tokio::spawn(pass(client, server.clone()));
         }
     });
-    site.start_controller(&format!("--names --interval=100ms --kubeconfig={}", file.display()))
+    site.start_controller(&format!("--names {flags} --kubeconfig={}", file.display()))
+}
+
+/// While the API server is away, it counts the requests for Services.
+async fn pass_unless_away(mut client: TcpStream, server: String, away: Away) -> Result<()> {
+    if away.borrow().is_some() {
+        let mut request = vec![0; 1 << 16];
+        let length = client.read(&mut request).await?;
+        let is_list = request[..length].starts_with(b"GET /api/v1/services?");
+        away.send_modify(|lists| *lists = lists.map(|it| it + u32::from(is_list)));
+        return Ok(());
+    }
+    let (mut server, mut away) = (TcpStream::connect(server).await?, away.subscribe());
+    tokio::select! {
+        _ = copy_bidirectional(&mut client, &mut server) => {}
+        _ = away.wait_for(Option::is_some) => {}
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn watches_keep_trying_while_the_api_server_is_away() -> Result<()> {
+    let mut site = Site::shop().await?;
+    site.create_service(service("db", "app=db")).await?;
+    site.run_pod(pod("db-0", "db"), &["v4"]).await?;
+    let away = Away::new(None);
+    let of_proxy = away.clone();
+    let pass = move |client, server| pass_unless_away(client, server, of_proxy.clone());
+    start_controller_behind(&mut site, "--interval=1m", pass).await?;
+    site.until_names("db", "db-0=10.1.0.1").await?;
+    away.send_replace(Some(0));
+    // With pauses that double, these would take minutes.
+    until_true("eight lists", async || Ok(*away.borrow() >= Some(8))).await?;
+    site.remove_pod("db-0").await?;
+    away.send_replace(None);
+    site.until_names("db", "").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,7 +207,8 @@ async fn a_controller_that_lags_behind_undoes_nothing() -> Result<()> {
             site.run_pod(pod(&format!("{app}-{number}"), app), &["v4"]).await?;
         }
     }
-    start_lagging_controller(&mut site).await?;
+    // Its mirrors keep what they have listed first.
+    start_controller_behind(&mut site, "--interval=100ms", pass_all_but_watches).await?;
     site.until_names("small", "small-0=10.1.0.1 small-1=10.1.0.2").await?;
     until_true("40 names", async || Ok(site.names("large").await?.split(' ').count() == 40))
         .await?;
