@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use quorate_client::options::HEDGE_AFTER;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::query::pages;
 use quorate_proto::v1;
@@ -13,8 +14,9 @@ use tokio::time::timeout;
 use super::super::Controller;
 use super::NamesError;
 
-/// Time limit of a call. While Quorate is down, the names of deleted pods must still go in time.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// Time limit of a call. While Quorate is down, the names of deleted pods must still go in time. But if its leader hangs,
+/// the client must get to ask another replica.
+const PATIENCE: Duration = HEDGE_AFTER.saturating_add(Duration::from_millis(300));
 
 /// Quorate's incarnation, unless it is recovering: its addresses are not complete then.
 pub(super) async fn trusted_incarnation(controller: &Controller) -> Result<String> {

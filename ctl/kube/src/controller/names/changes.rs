@@ -93,5 +93,7 @@ async fn follow_once(
             !response.events.is_empty()
         });
     }
+    // Without waiting for the next stream, which may first be asked of a leader that hangs.
+    changes.send_modify(|changes| changes.are_unknown = true);
     Ok(())
 }

@@ -31,6 +31,7 @@ use notice::{Notice, Refusal};
 use pods::PodWatch;
 use publish::Job;
 use service::{NETWORK, ServiceFacts};
+use slices::SERVICE_NAME;
 
 /// Their name in messages and metrics.
 const SERVICES: &str = "services";
@@ -50,9 +51,10 @@ enum NamesError {
     #[error("Quorate is recovering, so the DNS names keep their addresses")]
     Recovering,
     #[error(
-        "Quorate has older data than before, so the DNS names keep their addresses. Run `quoratectl doctor`"
+        "Quorate has older data than before, so the DNS names of {namespace}/{name} keep their addresses. If all agents run, and \
+         no recovery begins within two minutes, run `kubectl -n {namespace} delete endpointslices -l {SERVICE_NAME}={name}`"
     )]
-    OlderData,
+    OlderData { namespace: String, name: String },
     #[error(
         "the replicas do not tell the controller when an address is released, so its DNS name goes late. Upgrade them to release 0.4.0"
     )]

@@ -74,7 +74,8 @@ pub(super) async fn group(
         let (key, slices) = (job.service.key(), Slices::of(job.service, &all));
         let mut trusted = addresses.as_ref();
         if trusted.take_if(|read| slices.are_newer_than(read)).is_some() {
-            outcome.error = Some(NamesError::OlderData.into());
+            let (namespace, name) = (namespace.to_owned(), job.service.name.clone());
+            outcome.error = Some(NamesError::OlderData { namespace, name }.into());
         }
         match Box::pin(one(controller, &kubernetes, job, &slices, trusted)).await {
             Ok(notice) => outcome.done.extend(notice.map(|it| (key, it))),

@@ -1,9 +1,9 @@
 //! Names while Quorate or Kubernetes is down, after a recovery, and beside a controller that lags behind.
 
 use anyhow::Result;
-use quorate_testbed::cluster::Cluster;
+use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::plugin::Call;
-use quorate_testbed::wait::until_true;
+use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy, copy_bidirectional};
@@ -114,6 +114,47 @@ async fn an_address_that_only_a_backup_has_gets_no_new_name() -> Result<()> {
     assert_eq!(site.names("db").await?, "db-0=10.20.0.1");
     b.restart(&site.cluster, &site.cluster.endpoints()).await?;
     site.until_names("db", names).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn the_advice_for_a_loss_that_no_node_notices_lets_names_change_again() -> Result<()> {
+    let mut site = Site::shop().await?;
+    site.create_service(service("db", "app=db")).await?;
+    site.run_pod(pod("db-0", "db"), &["v4"]).await?;
+    site.cluster.kill(0)?;
+    let old = site.cluster.copy_disk(0, "old")?;
+    site.cluster.restart_all().await?;
+    for number in 2..20 {
+        site.cluster.create_pool(&format!("pool-{number}"), &format!("10.{number}.0.0/24")).await?;
+    }
+    site.start_controller("--names --interval=300ms")?;
+    site.until_names("db", "db-0=10.1.0.1").await?;
+    site.cluster.kill(0)?;
+    site.cluster.restore_disk(0, &old)?;
+    site.cluster.restart_all().await?;
+    site.run_pod(pod("db-1", "db"), &["v4"]).await?;
+    let advice = "-n shop delete endpointslices -l kubernetes.io/service-name=db";
+    until_problem(&site, &format!("`kubectl {advice}`")).await?;
+    site.api.kubectl(advice)?;
+    site.until_names("db", "db-0=10.1.0.1 db-1=10.1.0.2").await
+}
+
+/// The watch of changes ends in silence, and the next calls go to the same replica first.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn a_release_is_followed_although_the_leader_hangs() -> Result<()> {
+    let mut site = Site::with_replicas(3).await?;
+    site.open_shop()?;
+    site.cluster.create_pool("v4", "10.1.0.0/16").await?;
+    site.create_service(service("db", "app=db")).await?;
+    site.run_pod(pod("db-0", "db"), &["v4"]).await?;
+    site.start_controller("--names --interval=1m")?;
+    site.until_names("db", "db-0=10.1.0.1").await?;
+    site.cluster.pause(site.cluster.leader().await?)?;
+    let release = async || site.cluster.ctl_line("address release 10.1.0.1 --force --yes");
+    until("the release", PATIENCE, release).await?;
+    site.until_names("db", "").await
 }
 
 /// Passes a connection on to the API server, until the client starts a watch. That then shows nothing.
