@@ -20,7 +20,7 @@ const KINDS: &[(&str, &[&str])] = &[
 ];
 
 /// Flags of `kubectl` that are followed by a value.
-const WITH_VALUE: &[&str] = &["-n", "-f", "-k", "-c", "-o", "-l"];
+const WITH_VALUE: &[&str] = &["-n", "-f", "-k", "-c", "-o", "-l", "--for"];
 
 /// What a cluster has once the manifests are applied.
 pub(crate) struct Manifests {
@@ -120,7 +120,8 @@ impl Manifests {
     fn check_flag(&mut self, flag: &str, value: &str, here: &Path) -> Result<()> {
         match flag {
             "-n" => {
-                let known = [&self.namespace, "default", "kube-system"].contains(&value);
+                // The applications of the examples are in `shop`.
+                let known = [&self.namespace, "default", "kube-system", "shop"].contains(&value);
                 ensure!(known, "the namespace is {}, not {value}", self.namespace);
             }
             "-k" => ensure!(here.join(value).is_dir(), "no folder {value}"),

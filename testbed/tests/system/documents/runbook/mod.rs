@@ -59,6 +59,7 @@ pages! {
     kustomize
     live_migration
     monitoring
+    names
     nodes
     objects
     own_certificates
