@@ -86,7 +86,7 @@ kubectl annotate service db ipam.quorate.io/selector=app=db
 kubectl patch service db --patch '{"spec": {"selector": null}}'
 within 30 says 'Delete the Service, and create it again' kubectl events --for service/db
 kubectl delete service db
-sed 's/db-blue/db/; /ports/d' db-blue.yaml | kubectl apply -f -
+sed 's/db-blue/db/; /ports/,$d' db-blue.yaml | kubectl apply -f -
 within 60 prints "$first"$'\n'"$second" answers db.shop.svc.cluster.local
 prints "$first" answers db-0.db.shop.svc.cluster.local
 
