@@ -65,10 +65,10 @@ async fn names_stay_while_quorate_is_down_or_heals() -> Result<()> {
     for (healed, is_old) in [(0.0, true), (1.0, false)] {
         [&mut a, &mut b].into_iter().try_for_each(|it| it.agent.kill())?;
         if is_old {
+            // As after a power cut. A controller that heals would begin the recovery at once.
+            site.controllers.clear();
             site.cluster.restore_disk(0, &old)?;
             site.cluster.restart_all().await?;
-            // As after a power cut. The new controller would heal at once.
-            site.controllers.clear();
             site.start_controller("--names --interval=300ms")?;
             until_problem(&site, "Quorate has older data than before").await?;
             site.start_controller(&format!("{HEALS} --interval=300ms"))?;
