@@ -56,7 +56,7 @@ enum NamesError {
     )]
     OlderData { namespace: String, name: String },
     #[error(
-        "the replicas do not tell the controller when an address is released, so its DNS name goes late. Upgrade them to release 0.4.0"
+        "the replicas do not tell the controller when an address is released, so its DNS name is removed late. Upgrade them to release 0.4.0"
     )]
     OldReplicas,
 }

@@ -15,8 +15,8 @@ use super::super::site::Site;
 use super::shop::{NETWORK, Pod, SELECTOR, WRITES, pod, service};
 use crate::replication::recover::{lose, recover};
 
-/// Set while the API server is away.
-type Away = watch::Sender<Option<u32>>;
+/// Set while the API server is unreachable.
+type Outage = watch::Sender<Option<u32>>;
 
 /// Makes a sandbox with the real plugin. It runs while the result lives.
 fn add_on(worker: &Worker, Pod { name, uid }: &Pod, container: &str) -> Result<Namespace> {
@@ -197,39 +197,43 @@ async fn start_controller_behind<F: Future<Output = Result<()>> + Send + 'static
     site.start_controller(&format!("--names {flags} --kubeconfig={}", file.display()))
 }
 
-/// While the API server is away, it counts the requests for Services.
-async fn pass_unless_away(mut client: TcpStream, server: String, away: Away) -> Result<()> {
-    if away.borrow().is_some() {
+/// While the API server is unreachable, it counts the requests for Services.
+async fn pass_unless_in_outage(
+    mut client: TcpStream,
+    server: String,
+    outage: Outage,
+) -> Result<()> {
+    if outage.borrow().is_some() {
         let mut request = vec![0; 1 << 16];
         let length = client.read(&mut request).await?;
         let is_list = request[..length].starts_with(b"GET /api/v1/services?");
-        away.send_modify(|lists| *lists = lists.map(|it| it + u32::from(is_list)));
+        outage.send_modify(|lists| *lists = lists.map(|it| it + u32::from(is_list)));
         return Ok(());
     }
-    let (mut server, mut away) = (TcpStream::connect(server).await?, away.subscribe());
+    let (mut server, mut outage) = (TcpStream::connect(server).await?, outage.subscribe());
     tokio::select! {
         _ = copy_bidirectional(&mut client, &mut server) => {}
-        _ = away.wait_for(Option::is_some) => {}
+        _ = outage.wait_for(Option::is_some) => {}
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kubernetes"]
-async fn watches_keep_trying_while_the_api_server_is_away() -> Result<()> {
+async fn watches_keep_trying_while_the_api_server_is_unreachable() -> Result<()> {
     let mut site = Site::shop().await?;
     site.create_service(service("db", "app=db")).await?;
     site.run_pod(pod("db-0", "db"), &["v4"]).await?;
-    let away = Away::new(None);
-    let of_proxy = away.clone();
-    let pass = move |client, server| pass_unless_away(client, server, of_proxy.clone());
+    let outage = Outage::new(None);
+    let of_proxy = outage.clone();
+    let pass = move |client, server| pass_unless_in_outage(client, server, of_proxy.clone());
     start_controller_behind(&mut site, "--interval=1m", pass).await?;
     site.until_names("db", "db-0=10.1.0.1").await?;
-    away.send_replace(Some(0));
+    outage.send_replace(Some(0));
     // With pauses that double, these would take minutes.
-    until_true("eight lists", async || Ok(*away.borrow() >= Some(8))).await?;
+    until_true("eight lists", async || Ok(*outage.borrow() >= Some(8))).await?;
     site.remove_pod("db-0").await?;
-    away.send_replace(None);
+    outage.send_replace(None);
     site.until_names("db", "").await
 }
 
