@@ -20,7 +20,9 @@ skip "another test runs it as a child process"
 skip "takes minutes: \`make takeover\`"
 [ -n "${LONG:-}" ] || skip "takes long" "\`make test-long\` runs them."
 if ! type -P kube-apiserver etcd kubectl helm >/dev/null; then
-  for reason in "needs Kubernetes" "needs Kubernetes, and takes long"; do skip "$reason" "scripts/setup.sh kubernetes installs it."; done
+  for reason in "needs Kubernetes"{,", and takes long"," and the released binaries"}; do
+    skip "$reason" "scripts/setup.sh kubernetes installs it."
+  done
 elif [ -z "${LONG:-}" ]; then
   skip "needs Kubernetes, and takes long" "\`make test-long\` runs them."
 fi
@@ -35,7 +37,7 @@ elif [ -n "${QUORATE_RELEASED:-}" ]; then
   echo "QUORATE_RELEASED is set, but: $released" >&2
   exit 1
 else
-  skip "needs the released binaries" "$released"
+  for reason in "needs "{,"Kubernetes and "}"the released binaries"; do skip "$reason" "$released"; done
 fi
 trap '[ ${#notes[@]} -eq 0 ] || printf "%s\n" "${notes[@]}"' EXIT
 

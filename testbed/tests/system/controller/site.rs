@@ -32,12 +32,15 @@ impl Site {
     }
 
     pub(super) async fn with_replicas(replicas: usize) -> Result<Site> {
+        let arguments = format!("--healing-controller={CLUSTER} --min-silence-s=5");
+        Site::with_config(Config { replicas, ..Config::with_arguments(&arguments) }).await
+    }
+
+    /// Adds TLS, and lets the controller declare pools.
+    pub(super) async fn with_config(mut config: Config) -> Result<Site> {
         let api = ApiServer::start().await?;
-        let arguments =
-            format!("--pool-controller={CLUSTER} --healing-controller={CLUSTER} --min-silence-s=5");
-        let cluster =
-            Cluster::start(Config { replicas, tls: true, ..Config::with_arguments(&arguments) })
-                .await?;
+        config.arguments.push(format!("--pool-controller={CLUSTER}"));
+        let cluster = Cluster::start(Config { tls: true, ..config }).await?;
         let site = Site { controllers: Vec::new(), api, cluster };
         site.create("nodes/first", json!({})).await.map(|()| site)
     }

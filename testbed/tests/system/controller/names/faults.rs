@@ -1,7 +1,9 @@
 //! Names while Quorate or Kubernetes is down, after a recovery, and beside a controller that lags behind.
 
 use anyhow::Result;
-use quorate_testbed::cluster::{Cluster, PATIENCE};
+use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
 use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
@@ -119,42 +121,79 @@ async fn an_address_that_only_a_backup_has_gets_no_new_name() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kubernetes"]
 async fn the_advice_for_a_loss_that_no_node_notices_lets_names_change_again() -> Result<()> {
-    let mut site = Site::shop().await?;
+    let (mut site, mut a, mut b) = start(1).await?;
+    site.open_shop()?;
     site.create_service(service("db", "app=db")).await?;
-    site.run_pod(pod("db-0", "db"), &["v4"]).await?;
+    let _running = run_on(&site, &a, "db-0").await?;
+    // So that no node hears of the changes that get lost.
+    [&mut a, &mut b].into_iter().try_for_each(|it| it.agent.kill())?;
     site.cluster.kill(0)?;
     let old = site.cluster.copy_disk(0, "old")?;
     site.cluster.restart_all().await?;
-    for number in 2..20 {
+    for number in 30..60 {
         site.cluster.create_pool(&format!("pool-{number}"), &format!("10.{number}.0.0/24")).await?;
     }
     site.start_controller("--names --interval=300ms")?;
-    site.until_names("db", "db-0=10.1.0.1").await?;
+    site.until_names("db", "db-0=10.20.0.1").await?;
     site.cluster.kill(0)?;
     site.cluster.restore_disk(0, &old)?;
     site.cluster.restart_all().await?;
-    site.run_pod(pod("db-1", "db"), &["v4"]).await?;
+    for worker in [&mut a, &mut b] {
+        worker.restart(&site.cluster, &site.cluster.endpoints()).await?;
+    }
+    let _later = run_on(&site, &b, "db-1").await?;
     let advice = "-n shop delete endpointslices -l kubernetes.io/service-name=db";
     until_problem(&site, &format!("`kubectl {advice}`")).await?;
+    site.rounds("names", "failed", 2).await?;
+    assert_eq!(site.names("db").await?, "db-0=10.20.0.1");
     site.api.kubectl(advice)?;
-    site.until_names("db", "db-0=10.1.0.1 db-1=10.1.0.2").await
+    site.until_names("db", "db-0=10.20.0.1 db-1=10.20.0.2").await
 }
 
 /// The watch of changes ends in silence, and the next calls go to the same replica first.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kubernetes"]
-async fn a_release_is_followed_although_the_leader_hangs() -> Result<()> {
-    let mut site = Site::with_replicas(3).await?;
+async fn a_name_goes_before_its_address_is_reused_although_the_leader_hangs() -> Result<()> {
+    let mut site =
+        Site::with_config(Config { slow_heartbeats: false, ..Config::default() }).await?;
+    site.open_shop()?;
+    site.cluster.create_pool("full", "10.1.0.0/30").await?;
+    site.create_service(service("db", "app=db")).await?;
+    site.run_pod(pod("db-0", "db"), &["full"]).await?;
+    site.run_pod(pod("web-0", "web"), &["full"]).await?;
+    let next = site.create_pod(pod("web-1", "web")).await?;
+    site.start_controller("--names --interval=1m")?;
+    site.until_names("db", "db-0=10.1.0.1").await?;
+
+    site.cluster.pause(site.cluster.leader().await?)?;
+    let release = async || site.cluster.ctl_line("address release 10.1.0.1 --force --yes");
+    until("the release", PATIENCE, release).await?;
+    until("the address", PATIENCE, async || site.allocate(next.add(&["full"])).await).await?;
+    assert_eq!(site.names("db").await?, "");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes and the released binaries"]
+async fn names_work_with_replicas_of_0_3_and_the_controller_asks_for_an_upgrade() -> Result<()> {
+    let binaries = Some(Release::V0_3.binaries()?);
+    let mut site = Site::with_config(Config { replicas: 1, binaries, ..Config::default() }).await?;
+    let new = Binaries::find()?;
+    site.cluster.use_binaries(&new);
     site.open_shop()?;
     site.cluster.create_pool("v4", "10.1.0.0/16").await?;
     site.create_service(service("db", "app=db")).await?;
     site.run_pod(pod("db-0", "db"), &["v4"]).await?;
-    site.start_controller("--names --interval=1m")?;
+    site.start_controller("--names --interval=300ms")?;
     site.until_names("db", "db-0=10.1.0.1").await?;
-    site.cluster.pause(site.cluster.leader().await?)?;
-    let release = async || site.cluster.ctl_line("address release 10.1.0.1 --force --yes");
-    until("the release", PATIENCE, release).await?;
-    site.until_names("db", "").await
+    let advice = "its DNS name is removed late. Upgrade them to release 0.4.0";
+    until_problem(&site, advice).await?;
+
+    site.cluster.restart_gracefully(0).await?;
+    let is_ready = async || Ok(http::get(&site.controllers[0].1, "/readyz").await?.0 == 200);
+    until_true("a ready controller", is_ready).await?;
+    assert_eq!(site.names("db").await?, "db-0=10.1.0.1");
+    Ok(())
 }
 
 /// Passes a connection on to the API server, until the client starts a watch. That then shows nothing.
