@@ -190,8 +190,11 @@ async fn names_work_with_replicas_of_0_3_and_the_controller_asks_for_an_upgrade(
     until_problem(&site, advice).await?;
 
     site.cluster.restart_gracefully(0).await?;
-    let is_ready = async || Ok(http::get(&site.controllers[0].1, "/readyz").await?.0 == 200);
-    until_true("a ready controller", is_ready).await?;
+    let has_no_problem = async || {
+        let (_, problems) = http::get(&site.controllers[0].1, "/readyz").await?;
+        Ok(!problems.contains(advice) && !problems.contains("cannot be watched"))
+    };
+    until_true("a watch of the changes", has_no_problem).await?;
     assert_eq!(site.names("db").await?, "db-0=10.1.0.1");
     Ok(())
 }
