@@ -14,13 +14,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         "quorate/v1/labels.proto",
         "quorate/v1/controller.proto",
         "quorate/v1/recovery.proto",
+        "quorate/v1/streams.proto",
         "quorate/raft/v1/raft.proto",
         "quorate/storage/v1/storage.proto",
     ];
     let descriptors = protox::compile(files, ["proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     // Reflection shows only the public services.
-    let public = protox::compile(&files[..7], ["proto"])?;
+    let public = protox::compile(&files[..8], ["proto"])?;
     fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&public))?;
     fs::write(out.join("every.bin"), prost::Message::encode_to_vec(&descriptors))?;
     fs::write(
@@ -33,6 +34,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         .build_server(grpc)
         .codec_path("crate::codec::SmallBuffers")
         .bytes(".quorate.raft.v1")
+        .bytes(".quorate.v1.StreamedCall")
+        .bytes(".quorate.v1.StreamedAnswer")
         .compile_fds(descriptors)?;
     println!("cargo:rerun-if-changed=proto");
     Ok(())
@@ -42,7 +45,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 fn rpcs(pool: &DescriptorPool) -> Result<String, Box<dyn Error>> {
     let (public, raft): (Vec<_>, Vec<_>) =
         pool.services().partition(|service| service.package_name() == "quorate.v1");
-    let public = public.iter().map(service).collect::<Result<String, _>>()?;
+    // That one only carries the calls of others.
+    let public = public.iter().filter(|service| service.name() != "Streams");
+    let public = public.map(service).collect::<Result<String, _>>()?;
     let raft = raft.iter().flat_map(ServiceDescriptor::methods).map(|method| path(&method));
     let raft: Vec<String> = raft.collect();
     Ok(format!(

@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use quorate_proto::reason::Effect;
 use rand::RngExt as _;
 use tokio::time::{Instant, sleep_until, timeout_at};
-use tonic::{Code, Request};
+use tonic::{Code, Request, Status};
 
 use crate::classify::FailedAttempt;
 use crate::client::Shared;
@@ -21,6 +21,7 @@ use crate::options::CONNECT_TIMEOUT;
 use crate::protocol::{self, Protocol};
 use crate::route::Route;
 use crate::rpc::{Repeat, Rpc};
+use crate::transport::Connection;
 
 /// Back-off before the first retry. It doubles with each further one.
 const BACK_OFF_START: Duration = Duration::from_millis(10);
@@ -52,12 +53,17 @@ pub(crate) async fn any<R: Rpc>(
 ) -> Result<R::Response, CallError> {
     let options = &shared.options;
     let home = shared.home.as_ref().and_then(|home| home.get(&options.endpoints));
+    let mut only_attempt =
+        OnlyAttempt { shared, undecided: home.clone().filter(|_| options.max_attempts == Some(1)) };
     let route = Route::new(&options.endpoints, home.or_else(|| shared.hint.leader()));
     let patience =
         if shared.home.is_some() { budget / PATIENT_HEDGE_SHARE } else { Duration::ZERO };
     let hedge_after = options.hedge_after.map(|after| after.max(patience));
     let policy = Policy { max_attempts: options.max_attempts, hedge_after };
     let answer = run(shared, request, budget, route, policy).await;
+    if answer.as_ref().err().is_none_or(|error| error.effect == Effect::Refused) {
+        only_attempt.undecided = None;
+    }
     if let Ok((_, response)) = &answer {
         shared.hint.learn(R::header(response), &options.endpoints);
     }
@@ -70,6 +76,21 @@ pub(crate) async fn any<R: Rpc>(
         });
     }
     answer.map(|(_, response)| response)
+}
+
+/// A call with a single attempt cannot turn to another replica. So if it fails or is cancelled, the next call does.
+struct OnlyAttempt<'a> {
+    shared: &'a Shared,
+    /// The home of a long-lived client, until it has decided the call.
+    undecided: Option<Endpoint>,
+}
+
+impl Drop for OnlyAttempt<'_> {
+    fn drop(&mut self) {
+        if let (Some(home), Some(asked)) = (&self.shared.home, &self.undecided) {
+            self.shared.connections.keep_only(home.leave_if(|home| home == asked));
+        }
+    }
 }
 
 /// Calls the replicas of a route. Returns the response with the replica that sent it.
@@ -366,8 +387,8 @@ async fn attempt<R: Rpc>(
 
     let connecting = shared.connections.get(endpoint);
     let connected = until(options.connect_timeout).min(end);
-    let channel = match timeout_at(connected, connecting).await {
-        Ok(Ok(channel)) => channel,
+    let connection = match timeout_at(connected, connecting).await {
+        Ok(Ok(connection)) => connection,
         Ok(Err(error)) => {
             // The error's own text is only "transport error".
             return Err(FailedAttempt::not_connected(error.source().unwrap_or(&error)));
@@ -394,7 +415,7 @@ async fn attempt<R: Rpc>(
     // From here on, the request may have been sent.
     progress.unresolved.fetch_add(1, Ordering::Relaxed);
     progress.in_flight.fetch_add(1, Ordering::Relaxed);
-    let sent = timeout_at(end, R::send(channel, request)).await;
+    let sent = timeout_at(end, send(shared, connection, request)).await;
     if sent.is_err() && end == deadline {
         return std::future::pending().await;
     }
@@ -418,6 +439,20 @@ async fn attempt<R: Rpc>(
         Effect::Unknown => {}
     }
     Err(failure)
+}
+
+/// Only a long-lived client makes enough calls for a stream.
+async fn send<R: Rpc>(
+    shared: &Shared,
+    Connection { channel, streams }: Connection,
+    request: Request<R>,
+) -> Result<R::Response, Status> {
+    if shared.home.is_some()
+        && let Some(answer) = R::send_in_stream(&streams, &channel, &request).await
+    {
+        return answer;
+    }
+    R::send(channel, request).await
 }
 
 /// Finds out whether a failure has another cause: an endpoint that has never answered may use TLS

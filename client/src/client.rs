@@ -47,7 +47,8 @@ impl Client {
     /// A client for a program that runs long and on many machines. It keeps one connection, to any
     /// replica that answers, so that the leader does not have the connections of all. In a long
     /// outage, it waits longer between its attempts. It asks a second replica only after a quarter
-    /// of a call's budget, if that is longer than [`Options::hedge_after`].
+    /// of a call's budget, if that is longer than [`Options::hedge_after`]. Allocations, releases and
+    /// aborts that follow each other closely share a stream.
     ///
     /// # Errors
     /// If the options are invalid.
@@ -66,9 +67,21 @@ impl Client {
 
     /// A client with the same connections that has pinned another incarnation.
     pub fn with_incarnation(&self, incarnation: String) -> Client {
-        let Shared { options, hint, home, connections, .. } = &*self.shared;
+        self.sharing(Options { incarnation, ..self.shared.options.clone() })
+    }
+
+    /// A client with the same connections, for a call that another program has begun and can repeat.
+    /// It makes a single attempt, with that program's `traceparent`, `tracestate` and `baggage`.
+    /// If that fails or is cancelled, a long-lived client moves to another replica.
+    pub fn for_one_attempt(&self, trace: [Option<String>; 3]) -> Client {
+        let ([traceparent, tracestate, baggage], own) = (trace, self.shared.options.clone());
+        self.sharing(Options { max_attempts: Some(1), traceparent, tracestate, baggage, ..own })
+    }
+
+    fn sharing(&self, options: Options) -> Client {
+        let Shared { hint, home, connections, .. } = &*self.shared;
         let shared = Shared {
-            options: Options { incarnation, ..options.clone() },
+            options,
             hint: hint.clone(),
             home: home.clone(),
             connections: connections.clone(),

@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_proto::reason::Reason;
 use quorate_proto::v1::Header;
-use rand::seq::IndexedRandom as _;
+use rand::seq::IteratorRandom as _;
 
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
@@ -14,14 +14,22 @@ use crate::error::CallError;
 const FORWARDS_ALL: u32 = 3;
 
 #[derive(Debug, Default)]
-pub(crate) struct Home(Mutex<Option<Endpoint>>);
+pub(crate) struct Home(Mutex<Choice>);
+
+#[derive(Debug, Default)]
+struct Choice {
+    home: Option<Endpoint>,
+    /// The home that was given up last. It is not drawn again if there is another replica.
+    left: Option<Endpoint>,
+}
 
 impl Home {
     /// The replica to ask first. If there is none yet, it is drawn, so that many clients spread evenly.
     pub(crate) fn get(&self, endpoints: &[Endpoint]) -> Option<Endpoint> {
-        let mut home = self.lock();
+        let Choice { home, left } = &mut *self.lock();
         if home.is_none() {
-            *home = endpoints.choose(&mut rand::rng()).cloned();
+            let others = endpoints.iter().filter(|it| Some(*it) != left.as_ref());
+            *home = others.choose(&mut rand::rng()).or(endpoints.first()).cloned();
         }
         home.clone()
     }
@@ -34,18 +42,25 @@ impl Home {
         leader: Option<Endpoint>,
     ) -> Option<Endpoint> {
         let needs_leader = header.is_some_and(|header| header.cluster_version < FORWARDS_ALL);
-        Some(self.lock().insert(leader.filter(|_| needs_leader).unwrap_or(by)).clone())
+        Some(self.lock().home.insert(leader.filter(|_| needs_leader).unwrap_or(by)).clone())
     }
 
     /// Gives up the home if it may be the cause: its connection can be dead without a sign, and a
     /// replica that is cut off does not learn that a revocation has ended. Returns the home if it stays.
     pub(crate) fn failed(&self, error: &CallError) -> Option<Endpoint> {
-        let mut home = self.lock();
-        home.take_if(|_| matches!(error.reason, None | Some(Reason::PermissionDenied)));
+        self.leave_if(|_| matches!(error.reason, None | Some(Reason::PermissionDenied)))
+    }
+
+    /// Gives up the home if it meets the condition. Returns the home if it stays.
+    pub(crate) fn leave_if(&self, condition: impl FnOnce(&Endpoint) -> bool) -> Option<Endpoint> {
+        let Choice { home, left } = &mut *self.lock();
+        if let Some(old) = home.take_if(|it| condition(it)) {
+            *left = Some(old);
+        }
         home.clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Endpoint>> {
+    fn lock(&self) -> MutexGuard<'_, Choice> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -15,8 +15,8 @@
 //! - `transport`: a pool of connections; `connect` opens them, `stream` is one with or without TLS,
 //!   and `protocol` finds out which protocol a port uses.
 //!
-//! Deliberately absent: background threads and tasks, name-based load balancing, and a second retry
-//! around a call.
+//! Deliberately absent: background threads, name-based load balancing, and a second retry around a
+//! call.
 
 mod call;
 pub mod classify;

@@ -1,7 +1,10 @@
 //! Properties of each RPC that the retry policy needs: how it is sent, whether it may be repeated
 //! after an unknown outcome, and where its response names the leader.
 
+use std::time::Duration;
+
 use quorate_proto::v1;
+use quorate_streams::{Sender, Tasks};
 use tonic::transport::Channel;
 use tonic::{Request, Status, Streaming};
 
@@ -39,6 +42,27 @@ pub(crate) trait Rpc: Clone + Send + Sync + 'static {
         channel: Channel,
         request: Request<Self>,
     ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
+
+    /// Sends it in a stream with other calls. `None` if it must be sent alone.
+    fn send_in_stream(
+        _streams: &Sender,
+        _channel: &Channel,
+        _request: &Request<Self>,
+    ) -> impl Future<Output = Option<Result<Self::Response, Status>>> + Send {
+        std::future::ready(None)
+    }
+}
+
+struct Tokio;
+
+impl Tasks for Tokio {
+    fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(task);
+    }
+
+    fn sleep(time: Duration) -> impl Future<Output = ()> + Send {
+        tokio::time::sleep(time)
+    }
 }
 
 /// Largest response. A page of addresses has less than 2 MiB.
@@ -55,7 +79,7 @@ macro_rules! send {
 
 macro_rules! rpcs {
     ($($_service:ident($client:path, $_server:path) {
-        $($_rpc:ident $_name:literal $method:ident($request:ident) -> $response:ident
+        $($_rpc:ident $name:literal $method:ident($request:ident) -> $response:ident
             { $repeat:ident, $_doc:literal $(, $caller:ident)? })*
     } streams {
         $($_s_rpc:ident $_s_name:literal $s_method:ident($s_request:ident) -> $part:ident as $_stream:ident
@@ -74,6 +98,14 @@ macro_rules! rpcs {
             }
 
             send!($client, $method);
+
+            async fn send_in_stream(
+                streams: &Sender,
+                channel: &Channel,
+                request: &Request<Self>,
+            ) -> Option<Result<Self::Response, Status>> {
+                streams.call::<Tokio, _>(channel, $name, request).await
+            }
         })*
 
         $(impl Rpc for v1::$s_request {

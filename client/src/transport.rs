@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use quorate_streams::Sender;
 use tokio::sync::OnceCell;
 use tonic::transport::Channel;
 
@@ -13,7 +14,14 @@ use crate::endpoint::Endpoint;
 /// to be a limit.
 const MAX_CONNECTIONS: usize = 64;
 
-type Cell = Arc<OnceCell<Channel>>;
+type Cell = Arc<OnceCell<Connection>>;
+
+/// A connection to a replica.
+#[derive(Clone, Debug)]
+pub(crate) struct Connection {
+    pub(crate) channel: Channel,
+    pub(crate) streams: Sender,
+}
 
 /// One connection for each endpoint. It is opened when it is first used, and shared by all calls.
 #[derive(Debug)]
@@ -35,7 +43,7 @@ impl Connections {
     pub(crate) async fn get(
         &self,
         endpoint: &Endpoint,
-    ) -> Result<Channel, tonic::transport::Error> {
+    ) -> Result<Connection, tonic::transport::Error> {
         let cell = {
             let mut cells = self.lock();
             if cells.len() >= MAX_CONNECTIONS && !cells.contains_key(endpoint) {
@@ -43,7 +51,11 @@ impl Connections {
             }
             cells.entry(endpoint.clone()).or_default().clone()
         };
-        cell.get_or_try_init(|| self.connect.channel(endpoint)).await.cloned()
+        let open = async || {
+            let channel = self.connect.channel(endpoint).await?;
+            Ok(Connection { channel, streams: Sender::default() })
+        };
+        cell.get_or_try_init(open).await.cloned()
     }
 
     /// Records that an endpoint has answered as a replica.

@@ -137,6 +137,8 @@ pub enum Bug {
     MixesOrigins,
     /// A recovery does not wait for a replica that restarts to set its data aside.
     ForgetsSurvivor,
+    /// In a stream, a call gets the answer of its neighbour.
+    MixesAnswers,
 }
 
 impl Bug {

@@ -58,7 +58,7 @@ pub mod storage {
 // The RPCs, for the other crates of this workspace. Their form may change with any release.
 //
 // `RAFT_RPCS` has the names of those between replicas. `public_rpcs!(callback)` calls a macro with
-// all services of `quorate.v1`, each in this form:
+// all services of `quorate.v1` but `Streams`, each in this form:
 //
 //     Ipam(IpamClient::new, ipam_server::Ipam) {
 //         Ping "quorate.v1.Ipam/Ping" ping(PingRequest) -> PingResponse { Read, "doc", caller }

@@ -4,7 +4,7 @@
 //! - [`serve`]: starts and stops a replica with its sockets.
 //! - [`mod@tls`], [`accept`] and `connection`: certificates and TLS connections. `handshake_limits`, `admission` and `log_limit` protect
 //!   them from unauthenticated callers, and `handshake_turns` from too many at once.
-//! - [`api`]: the gRPC services; [`codec`]: converts between protobuf and internal types.
+//! - [`api`]: the gRPC services; [`streams`]: many of their calls in one stream; [`codec`]: converts between protobuf and internal types.
 //! - [`enrolment`]: tokens, and the authority for nodes.
 //! - [`nodes`]: what a replica remembers about its callers; `incarnation`: how it sees that they know a later time.
 //! - [`raft`]: how a request becomes a committed log entry.
@@ -36,6 +36,7 @@ pub mod serve;
 pub mod settings;
 pub mod stop;
 pub mod storage;
+pub mod streams;
 mod subcommands;
 pub mod tls;
 pub mod types;

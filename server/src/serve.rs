@@ -41,6 +41,7 @@ use crate::raft::transport::peers::{MAX_PEER_MESSAGE, Peers};
 use crate::settings::{Settings, SettingsError};
 use crate::storage::StopReason;
 use crate::storage::volume::real::LocalDisk;
+use crate::streams::StreamService;
 use crate::tls::{self, Expiry, TlsError};
 
 /// Largest request from a node or a person, in bytes. Ten times the largest list of attachments in a `Collect`.
@@ -269,7 +270,7 @@ async fn serve_grpc(
         // Longer than the time between two calls of an agent, so that thousands of them need no pings.
         .http2_keepalive_interval(Some(Duration::from_secs(20)))
         .http2_keepalive_timeout(Some(Duration::from_secs(10)))
-        .layer(calls)
+        .layer(calls.clone())
         .layer(edge.access.clone())
         .layer(MapResponseLayer::new(status::name_oversized))
         .add_service(
@@ -278,6 +279,7 @@ async fn serve_grpc(
                 .max_encoding_message_size(MAX_PEER_MESSAGE),
         )
         .add_service(IpamServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
+        .add_service(StreamService::server(edge.clone(), calls))
         .add_service(LabelsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(ControllerServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(BackupsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt as _;
 use quorate_client::{CallError, Client, Options, Reason};
 use quorate_proto::v1;
 use quorate_scripted::{Call, Server, header, refusal};
@@ -15,6 +16,7 @@ fn replicas(cluster_version: u32) -> Vec<Server> {
         match ping.space.as_str() {
             "hang" => std::future::pending().await,
             "deny" => Err(refusal(Code::PermissionDenied, Reason::PermissionDenied, "no", &[])),
+            "cut off" => Err(refusal(Code::Unavailable, Reason::NoLeader, "no", &[])),
             "restored" => {
                 Err(refusal(Code::FailedPrecondition, Reason::WrongIncarnation, "no", &[]))
             }
@@ -68,6 +70,28 @@ async fn it_goes_to_the_leader_while_a_follower_could_drop_fields() {
         let before = replicas[0].calls().len();
         ping(&client, "").await.unwrap();
         assert_eq!(replicas[0].calls().len(), before + 1);
+    }
+}
+
+#[tokio::test]
+async fn it_moves_after_a_single_attempt_that_decides_nothing() {
+    let replicas = replicas(3);
+    let client = client(&replicas);
+    let single = client.for_one_attempt(Default::default());
+    let home = async || {
+        let before = Vec::from_iter(replicas.iter().map(|it| it.calls().len()));
+        ping(&single, "").await.unwrap();
+        (0..3).find(|&i| replicas[i].calls().len() > before[i])
+    };
+    for _ in 0..20 {
+        let first = home().await;
+        ping(&single, "restored").await.unwrap_err();
+        assert_eq!(home().await, first);
+        ping(&single, "cut off").await.unwrap_err();
+        let second = home().await;
+        assert_ne!(second, first);
+        assert!(ping(&single, "hang").now_or_never().is_none());
+        assert_ne!(home().await, second);
     }
 }
 

@@ -7,6 +7,7 @@
 //! - `enrolment`: the calls by which nodes get their certificates.
 //! - `ipam`: the service for nodes; `privacy`: what its answers leave out; `loss`: sees from its calls that data is lost.
 //! - [`peer`]: the service for other replicas.
+//! - `streamed`: calls that come in a stream.
 //! - `route`: brings each call to its handler, on this replica or on the leader.
 //! - `edge`: the reads and writes that handlers make.
 //! - `audit`: records the calls of operators.
@@ -25,6 +26,7 @@ pub mod peer;
 mod privacy;
 mod route;
 pub mod status;
+mod streamed;
 
 pub use audit::record_denials;
 pub use edge::{Call, Edge};

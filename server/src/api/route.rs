@@ -4,6 +4,7 @@
 //! caller can go there directly next time.
 
 use std::error::Error;
+use std::marker::PhantomData;
 use std::time::Duration;
 
 use futures::stream::{BoxStream, StreamExt as _};
@@ -11,6 +12,7 @@ use openraft::Instant as _;
 use quorate_bugs::planted;
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
+use quorate_streams::{Sender, Tasks};
 use quorate_tls::Role;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Request, Response, Status};
@@ -209,7 +211,10 @@ async fn forward<Q: PublicRpc, RT: Runtime>(
         onward.metadata_mut().insert(name, header(&value)?);
     }
     onward.set_timeout(deadline.saturating_duration_since(Moment::<RT>::now()));
-    Q::forward(channel, onward).await.map_err(|status| forwarding_failed(leader, status))
+    let streams = edge.replica.peers.streams(&leader.name, &leader.address);
+    let reply = RT::timeout_at(deadline, Q::forward::<RT>(channel, &streams, onward)).await;
+    let reply = reply.unwrap_or_else(|_elapsed| Err(Status::cancelled("the time is over")));
+    reply.map_err(|status| forwarding_failed(leader, status))
 }
 
 fn no_leader(phase: Phase) -> Status {
@@ -286,7 +291,24 @@ pub(super) trait PublicRpc: Scoped + Send + Sized {
     const RPC: Rpc;
 
     /// Makes the same call on another replica.
-    fn forward(channel: Wire, request: Request<Self>) -> impl Future<Output = Reply<Self>> + Send;
+    fn forward<RT: Runtime>(
+        channel: Wire,
+        streams: &Sender,
+        request: Request<Self>,
+    ) -> impl Future<Output = Reply<Self>> + Send;
+}
+
+/// The runtime of a replica, for its streams.
+struct TasksOf<RT>(PhantomData<RT>);
+
+impl<RT: Runtime> Tasks for TasksOf<RT> {
+    fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+        drop(RT::spawn(task));
+    }
+
+    fn sleep(time: Duration) -> impl Future<Output = ()> + Send {
+        RT::sleep(time)
+    }
 }
 
 macro_rules! services {
@@ -312,8 +334,11 @@ macro_rules! services {
             type Response = v1::$response;
             const RPC: Rpc = Rpc::$rpc;
 
-            async fn forward(channel: Wire, request: Request<Self>) -> Reply<Self> {
-                $client(channel).$method(request).await
+            async fn forward<RT: Runtime>(channel: Wire, streams: &Sender, request: Request<Self>) -> Reply<Self> {
+                match streams.call::<TasksOf<RT>, _>(&channel, Self::RPC.name(), &request).await {
+                    Some(answer) => answer.map(Response::new),
+                    None => $client(channel).$method(request).await,
+                }
             }
         })*
 
@@ -321,7 +346,7 @@ macro_rules! services {
             type Response = BoxStream<'static, Result<v1::$part, Status>>;
             const RPC: Rpc = Rpc::$s_rpc;
 
-            async fn forward(channel: Wire, request: Request<Self>) -> Reply<Self> {
+            async fn forward<RT: Runtime>(channel: Wire, _: &Sender, request: Request<Self>) -> Reply<Self> {
                 Ok($client(channel).$s_method(request).await?.map(|parts| parts.boxed()))
             }
         })*

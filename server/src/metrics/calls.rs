@@ -1,7 +1,7 @@
 //! Counts gRPC calls by method and code.
 
+use std::borrow::Cow;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures::future::BoxFuture;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -19,19 +19,19 @@ use crate::api::access::rpc::Rpc;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Method {
-    method: String,
+    method: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct MethodAndCode {
-    method: String,
-    code: String,
+    method: &'static str,
+    code: i32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabels {
     method: &'static str,
-    code: String,
+    code: Cow<'static, str>,
     code_number: i32,
 }
 
@@ -39,9 +39,9 @@ impl RequestLabels {
     fn new(method: &'static str, code: Code) -> RequestLabels {
         // These two are spelled as in the metrics of other gRPC servers.
         let name = match code {
-            Code::Ok => "OK".to_owned(),
-            Code::Cancelled => "Canceled".to_owned(),
-            other => format!("{other:?}"),
+            Code::Ok => "OK".into(),
+            Code::Cancelled => "Canceled".into(),
+            other => format!("{other:?}").into(),
         };
         RequestLabels { method, code: name, code_number: code.into() }
     }
@@ -59,7 +59,7 @@ pub struct Calls {
 }
 
 /// A running call. It ends when this is dropped.
-struct InFlight(watch::Sender<usize>);
+pub(crate) struct InFlight(watch::Sender<usize>);
 
 impl Drop for InFlight {
     fn drop(&mut self) {
@@ -97,7 +97,8 @@ impl Calls {
         calls
     }
 
-    fn begin(&self) -> InFlight {
+    /// Makes a replica that stops wait, until the result is dropped.
+    pub(crate) fn begin(&self) -> InFlight {
         self.in_flight.send_modify(|calls| *calls += 1);
         InFlight(self.in_flight.clone())
     }
@@ -108,16 +109,32 @@ impl Calls {
         drop(self.in_flight.subscribe().wait_for(|calls| *calls == 0).await);
     }
 
-    fn count(&self, method: &'static str, code: &str, time: Duration, is_forwarded: bool) {
-        if !is_forwarded {
-            let labels = RequestLabels::new(method, Code::from_bytes(code.as_bytes()));
-            self.requests.get_or_create(&labels).inc();
-            let labels = Method { method: method.to_owned() };
-            self.request_seconds.get_or_create(&labels).observe(time.as_secs_f64());
+    /// Starts to time a call.
+    pub(crate) fn start(&self, rpc: Option<Rpc>, is_forwarded: bool) -> Started<'_> {
+        // A stream is no request of its own: the calls in it are.
+        let is_request = !is_forwarded && rpc != Some(Rpc::Exchange);
+        Started { calls: self, method: known_method(rpc), at: Instant::now(), is_request }
+    }
+}
+
+/// A call that is counted when it has ended.
+pub(crate) struct Started<'a> {
+    calls: &'a Calls,
+    method: Option<&'static str>,
+    at: Instant,
+    is_request: bool,
+}
+
+impl Started<'_> {
+    pub(crate) fn end(self, code: Code) {
+        let Started { calls, method: Some(method), at, is_request } = self else { return };
+        let seconds = at.elapsed().as_secs_f64();
+        if is_request {
+            calls.requests.get_or_create(&RequestLabels::new(method, code)).inc();
+            calls.request_seconds.get_or_create(&Method { method }).observe(seconds);
         }
-        let method = method.to_owned();
-        self.seconds.get_or_create(&Method { method: method.clone() }).observe(time.as_secs_f64());
-        self.total.get_or_create(&MethodAndCode { method, code: code.to_owned() }).inc();
+        calls.seconds.get_or_create(&Method { method }).observe(seconds);
+        calls.total.get_or_create(&MethodAndCode { method, code: code.into() }).inc();
     }
 }
 
@@ -150,19 +167,18 @@ where
     }
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        let method = known_method(request.uri().path());
-        let (calls, start) = (self.calls.clone(), Instant::now());
-        let running = method.is_some().then(|| calls.begin());
+        let (calls, rpc) = (self.calls.clone(), Rpc::of_path(request.uri().path()));
+        let running = known_method(rpc).map(|_| calls.begin());
         let is_forwarded = request.headers().contains_key(FORWARDED_BY);
         let answer = self.inner.call(request);
         Box::pin(async move {
+            let started = calls.start(rpc, is_forwarded);
             let answer = answer.await;
             drop(running);
-            if let (Some(method), Ok(response)) = (method, &answer) {
+            if let Ok(response) = &answer {
                 // The headers have a code only if the call failed before its first message.
                 let code = response.headers().get("grpc-status");
-                let code = code.and_then(|code| code.to_str().ok()).unwrap_or("0");
-                calls.count(method, code, start.elapsed(), is_forwarded);
+                started.end(code.map_or(Code::Ok, |code| Code::from_bytes(code.as_bytes())));
             }
             answer
         })
@@ -171,16 +187,17 @@ where
 
 /// The method, if it belongs to one of the public services. Other paths are not counted, so that callers cannot create
 /// labels.
-fn known_method(path: &str) -> Option<&'static str> {
-    Rpc::of_path(path)?.name().strip_prefix("quorate.v1.")
+fn known_method(rpc: Option<Rpc>) -> Option<&'static str> {
+    rpc?.name().strip_prefix("quorate.v1.")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::known_method;
+    use super::Rpc;
 
     #[test]
     fn only_methods_of_public_services_become_labels() {
+        let known_method = |path| super::known_method(Rpc::of_path(path));
         assert_eq!(known_method("/quorate.v1.Ipam/Allocate"), Some("Ipam/Allocate"));
         assert_eq!(known_method("/quorate.v1.Admin/NoSuchMethod"), None);
         assert_eq!(known_method("/quorate.v1.Ipam/a\"}x"), None);

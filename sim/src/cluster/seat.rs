@@ -13,10 +13,12 @@ use quorate_proto::v1::recovery_server::RecoveryServer;
 use quorate_server::api::Edge;
 use quorate_server::api::access::Access;
 use quorate_server::api::peer::PeerService;
+use quorate_server::metrics::Calls;
 use quorate_server::raft;
 use quorate_server::raft::replica::Replica;
 use quorate_server::raft::transport::peers::{MAX_PEER_MESSAGE, Peers};
 use quorate_server::settings::Settings;
+use quorate_server::streams::StreamService;
 use tonic::service::Routes;
 
 use super::dial::{Dialer, RememberedAnswers};
@@ -110,6 +112,7 @@ fn services(replica: &Replica<SimRuntime>) -> Service {
         .max_encoding_message_size(MAX_PEER_MESSAGE);
     let routes = Routes::new(raft)
         .add_service(IpamServer::new(edge.clone()))
+        .add_service(StreamService::server(edge.clone(), Calls::register(&mut Default::default())))
         .add_service(LabelsServer::new(edge.clone()))
         .add_service(ControllerServer::new(edge.clone()))
         .add_service(RecoveryServer::new(edge.clone()))

@@ -33,7 +33,7 @@ const ON_THE_WAY: usize = 256;
 /// The gRPC method that sends a snapshot.
 const SNAPSHOT: &str = "/Snapshot";
 /// gRPC methods with streams.
-const STREAMS: [&str; 2] = ["/Append", SNAPSHOT];
+const STREAMS: [&str; 3] = ["/Append", "/Exchange", SNAPSHOT];
 
 /// A connection to an address.
 #[derive(Clone)]

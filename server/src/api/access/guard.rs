@@ -4,6 +4,7 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use futures::future::{Either, Ready, ready};
+use http::HeaderMap;
 use quorate_proto::reason::Reason;
 use tonic::{Code, Status};
 use tower::{Layer, Service};
@@ -52,6 +53,24 @@ where
     }
 }
 
+impl Access {
+    /// Checks a call that has come in a stream of that caller, and attaches the original caller to it.
+    pub(in crate::api) fn admit_streamed<Q>(
+        &self,
+        rpc: Rpc,
+        stream: Caller,
+        request: &mut tonic::Request<Q>,
+    ) -> Result<(), Status> {
+        let caller = match self {
+            Access::Open => stream,
+            Access::Roles(roles) => roles.check(rpc, stream, request.metadata_mut().as_mut())?,
+        };
+        request.extensions_mut().insert(rpc);
+        request.extensions_mut().insert(caller);
+        Ok(())
+    }
+}
+
 impl Roles {
     /// Refuses the call, or attaches the original caller to it.
     fn admit<B>(&self, request: &mut http::Request<B>) -> Result<(), Status> {
@@ -59,9 +78,23 @@ impl Roles {
         let Some(rpc) = Rpc::of_path(request.uri().path()) else {
             return Err(Status::unimplemented("this replica has no such method"));
         };
-        let Caller { credential, address } = request.extensions_mut().remove().unwrap_or_default();
+        let connection = request.extensions_mut().remove().unwrap_or_default();
+        let caller = self.check(rpc, connection, request.headers_mut())?;
+        request.extensions_mut().insert(rpc);
+        request.extensions_mut().insert(caller);
+        Ok(())
+    }
+
+    /// Returns the original caller, if it may make the call.
+    fn check(
+        &self,
+        rpc: Rpc,
+        connection: Caller,
+        headers: &mut HeaderMap,
+    ) -> Result<Caller, Status> {
+        let Caller { credential, address } = connection;
         let refuse = |denied| self.refuse(&denied, Some(rpc), address);
-        let credential = check_call(rpc, credential, request.headers()).map_err(refuse)?;
+        let credential = check_call(rpc, credential, headers).map_err(refuse)?;
         if let Some(caller) = &credential {
             let invalid = |why| refuse(Denied::Invalid { caller: caller.identity.clone(), why });
             self.validity.check_revocation(caller).map_err(invalid)?;
@@ -70,14 +103,12 @@ impl Roles {
                 self.validity.check_lifetime(caller).map_err(invalid)?;
             }
         }
-        let is_limited = rpc == Rpc::Enrol && !request.headers().contains_key(FORWARDED_BY);
+        let is_limited = rpc == Rpc::Enrol && !headers.contains_key(FORWARDED_BY);
         if is_limited && !self.attempts.lock().admit(address, Instant::now()) {
             let message = "too many nodes are enrolling at this moment; try again later";
             return Err(status::refused(Code::ResourceExhausted, Reason::Overloaded, &message));
         }
-        request.headers_mut().remove(CALLER);
-        request.extensions_mut().insert(rpc);
-        request.extensions_mut().insert(Caller { credential, address });
-        Ok(())
+        headers.remove(CALLER);
+        Ok(Caller { credential, address })
     }
 }

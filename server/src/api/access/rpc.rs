@@ -2,6 +2,7 @@
 
 use quorate_tls::Role;
 
+const EXCHANGE: &str = "quorate.v1.Streams/Exchange";
 const HEALTH: &[&str] = &["grpc.health.v1.Health/Check", "grpc.health.v1.Health/Watch"];
 const REFLECTION: &[&str] = &[
     "grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
@@ -18,6 +19,8 @@ macro_rules! rpcs {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Rpc {
             $($(#[doc = $name] $rpc,)* $(#[doc = $s_name] $s_rpc,)*)*
+            /// The stream that carries other calls.
+            Exchange,
             /// One of the service between replicas, by its name.
             Raft(&'static str),
             /// One of the health service.
@@ -29,7 +32,13 @@ macro_rules! rpcs {
         impl Rpc {
             /// The RPC of an HTTP/2 path; `None` if it is not served.
             pub fn of_path(path: &str) -> Option<Rpc> {
-                match path.strip_prefix('/')? {
+                Rpc::of_name(path.strip_prefix('/')?)
+            }
+
+            /// Reverses [`Rpc::name`].
+            pub fn of_name(name: &str) -> Option<Rpc> {
+                match name {
+                    EXCHANGE => Some(Rpc::Exchange),
                     $($($name => Some(Rpc::$rpc),)* $($s_name => Some(Rpc::$s_rpc),)*)*
                     name => Rpc::of_other_service(name),
                 }
@@ -39,6 +48,7 @@ macro_rules! rpcs {
             pub const fn name(self) -> &'static str {
                 match self {
                     $($(Rpc::$rpc => $name,)* $(Rpc::$s_rpc => $s_name,)*)*
+                    Rpc::Exchange => EXCHANGE,
                     Rpc::Raft(name) | Rpc::Health(name) | Rpc::Reflection(name) => name,
                 }
             }
@@ -66,6 +76,8 @@ impl Rpc {
             | Rpc::PublishStatus => &[Node, Admin],
             // Replicas call it for their own readiness check.
             Rpc::Ping => &[Node, Admin, Peer],
+            // Each call in it is checked again.
+            Rpc::Exchange => &[Node, Admin, Peer],
             // A controller may do this only for its own cluster, or if it is the one for pools.
             Rpc::ListPools
             | Rpc::ListAddresses
@@ -168,6 +180,7 @@ mod tests {
         match path.split(['.', '/']).nth_back(1).unwrap() {
             "Ipam" if method == "Ping" => &[Node, Admin, Peer],
             "Ipam" => &[Node, Admin],
+            "Streams" => &[Node, Admin, Peer],
             "Admin" if method == "Backup" => &[Admin, Backup],
             "Admin" if method == "ListNodes" => &[Viewer, Admin, Role::Cluster, Controller],
             "Admin"

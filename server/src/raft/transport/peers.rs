@@ -17,6 +17,7 @@ use http::Uri;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use quorate_proto::raft::v1::raft_client::RaftClient;
+use quorate_streams::Sender;
 use quorate_tls::client::TlsStream;
 use quorate_tls::{Expect, HandshakeError, is_loopback};
 use tokio::net::TcpStream;
@@ -114,6 +115,8 @@ pub struct Peers {
     tls: Option<quorate_tls::Client>,
     dialer: Option<Arc<dyn Dial>>,
     channels: Arc<Mutex<BTreeMap<Key, Wire>>>,
+    /// The streams of forwarded calls, by name and address.
+    streams: Arc<Mutex<BTreeMap<(String, String), Sender>>>,
     /// Used with TLS only. Without it all replicas are on this machine, and none can prove its name.
     addresses: Arc<AddressBook>,
     /// Addresses by name, from the settings. They override those in the membership.
@@ -173,6 +176,11 @@ impl Peers {
         };
         channels.insert(key, wire.clone());
         Ok(wire)
+    }
+
+    /// The streams in which calls are forwarded to that replica.
+    pub fn streams(&self, name: &str, address: &str) -> Sender {
+        self.streams.lock().entry((name.to_owned(), address.to_owned())).or_default().clone()
     }
 
     fn connection(&self, name: &str, address: &str) -> Result<Wire, BadAddress> {

@@ -5,3 +5,4 @@ mod handovers;
 mod health;
 mod nodes;
 mod requests;
+mod streams;

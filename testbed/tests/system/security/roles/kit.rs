@@ -8,6 +8,8 @@ use hyper_util::rt::TokioIo;
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 use quorate_proto::reason::Reason;
+use quorate_proto::v1;
+use quorate_proto::v1::streams_client::StreamsClient;
 use quorate_testbed::cluster::Cluster;
 use quorate_tls::Expect;
 use tonic::client::Grpc;
@@ -48,8 +50,44 @@ impl Connection {
         Ok(Connection(endpoint.connect_with_connector(connector).await?))
     }
 
-    /// Calls any RPC with one encoded message. It succeeds if the answer begins.
+    /// Calls any RPC with one encoded message. It succeeds if the answer begins. If a stream can carry the call, it must
+    /// end in the same way there.
     pub(crate) async fn call(
+        &self,
+        path: &str,
+        message: Vec<u8>,
+        headers: &[(&'static str, &str)],
+    ) -> Result<(), Status> {
+        let alone = self.call_alone(path, message.clone(), headers).await;
+        if let Some(method) = quorate_streams::METHODS.into_iter().find(|it| path.ends_with(it)) {
+            let code = alone.as_ref().map_or_else(Status::code, |()| Code::Ok);
+            let streamed = self.call_in_stream(method, message, headers).await;
+            assert_eq!(streamed.unwrap_or_else(|it| it.code()), code, "{method} with {headers:?}");
+        }
+        alone
+    }
+
+    async fn call_in_stream(
+        &self,
+        method: &str,
+        message: Vec<u8>,
+        headers: &[(&'static str, &str)],
+    ) -> Result<Code, Status> {
+        let headers = headers
+            .iter()
+            .map(|&(name, value)| v1::CallHeader { name: name.into(), value: value.into() });
+        let call = v1::StreamedCall {
+            id: 1,
+            method: method.into(),
+            headers: headers.collect(),
+            request: message.into(),
+        };
+        let answers =
+            StreamsClient::new(self.0.clone()).exchange(futures::stream::iter([call])).await?;
+        Ok(answers.into_inner().message().await?.map_or(Code::Unknown, |it| it.code.into()))
+    }
+
+    async fn call_alone(
         &self,
         path: &str,
         message: Vec<u8>,
