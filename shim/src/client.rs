@@ -8,12 +8,15 @@ use quorate_client::{CallError, Client, Options, OptionsError};
 use quorate_proto::v1;
 
 use crate::host::{self, Pending};
+use crate::relay::Relay;
+use crate::relay::wire::{Answer, Call, Request};
 use crate::seen::Seen;
 
 /// A node's client of its cluster. Clones share connections, and what they have seen.
 #[derive(Clone, Debug)]
 pub struct NodeClient {
     way: Way,
+    relay: Option<Arc<Relay>>,
     seen: Arc<Mutex<Option<Seen>>>,
 }
 
@@ -30,7 +33,12 @@ impl NodeClient {
     /// # Errors
     /// If the options are invalid.
     pub fn new(options: Options) -> Result<NodeClient, OptionsError> {
-        NodeClient::with(options, Client::new)
+        NodeClient::with(options, None, Client::new)
+    }
+
+    /// The same for a client that tries the [relay](crate::relay) first.
+    pub(crate) fn with_relay(options: Options, relay: Relay) -> Result<NodeClient, OptionsError> {
+        NodeClient::with(options, Some(Arc::new(relay)), Client::new)
     }
 
     /// See [`Client::long_lived`].
@@ -38,18 +46,19 @@ impl NodeClient {
     /// # Errors
     /// If the options are invalid.
     pub fn long_lived(options: Options) -> Result<NodeClient, OptionsError> {
-        NodeClient::with(options, Client::long_lived)
+        NodeClient::with(options, None, Client::long_lived)
     }
 
     fn with(
         options: Options,
+        relay: Option<Arc<Relay>>,
         real: fn(Options) -> Result<Client, OptionsError>,
     ) -> Result<NodeClient, OptionsError> {
         let way = match host::simulated() {
-            Some(host) => Way::Simulated(host.connect(options)),
+            Some(host) => Way::Simulated(host.connect(options, relay.clone())),
             None => Way::Real(real(options)?),
         };
-        Ok(NodeClient { way, seen: Arc::default() })
+        Ok(NodeClient { way, relay, seen: Arc::default() })
     }
 
     /// See [`Client::with_incarnation`].
@@ -58,7 +67,29 @@ impl NodeClient {
             Way::Real(client) => Way::Real(client.with_incarnation(pinned)),
             Way::Simulated(client) => Way::Simulated(client.with_incarnation(pinned)),
         };
-        NodeClient { way, seen: self.seen.clone() }
+        NodeClient { way, relay: None, seen: self.seen.clone() }
+    }
+
+    /// Makes one attempt of a plugin's call, with what that plugin has pinned and seen. `None` if it has no request.
+    pub async fn pass_on(&self, call: Call, budget: Duration) -> Option<Answer> {
+        let Call { incarnation, traceparent, tracestate, baggage, request, .. } = call;
+        macro_rules! send {
+            ($client:expr) => {
+                match request? {
+                    Request::Allocate(request) => {
+                        Answer::of($client.allocate(*request, budget).await)
+                    }
+                    Request::Release(request) => {
+                        Answer::of($client.release(*request, budget).await)
+                    }
+                    Request::Abort(request) => Answer::of($client.abort(*request, budget).await),
+                }
+            };
+        }
+        Some(match self.with_incarnation(incarnation).way {
+            Way::Real(client) => send!(client.for_one_attempt([traceparent, tracestate, baggage])),
+            Way::Simulated(client) => send!(client.for_one_attempt()),
+        })
     }
 
     /// The same client, whose calls say that the node has seen this, or any later answer that it gets.
@@ -83,10 +114,11 @@ impl NodeClient {
 
     /// See [`Client::attempts`].
     pub fn attempts(&self) -> u32 {
-        match &self.way {
+        let direct = match &self.way {
             Way::Real(client) => client.attempts(),
             Way::Simulated(client) => client.attempts(),
-        }
+        };
+        direct + self.relay.as_deref().map_or(0, Relay::attempts)
     }
 }
 
@@ -94,11 +126,13 @@ impl NodeClient {
 pub type Reply<'a, T> = Pending<'a, Result<T, CallError>>;
 
 macro_rules! calls {
-    ($($method:ident($request:ident) -> $response:ident $(with $caller:ident, $header:ident)?;)*) => {
+    ($($method:ident($request:ident) -> $response:ident $(with $caller:ident, $header:ident)? $(through $relay:ident)?;)*) => {
         /// What a simulation has in place of [`Client`].
         pub trait Replicas: Debug + Send + Sync {
             /// See [`Client::with_incarnation`].
             fn with_incarnation(&self, pinned: String) -> Arc<dyn Replicas>;
+            /// See [`Client::for_one_attempt`].
+            fn for_one_attempt(&self) -> Arc<dyn Replicas>;
             /// See [`Client::attempts`].
             fn attempts(&self) -> u32;
             $(
@@ -121,9 +155,13 @@ macro_rules! calls {
                     let mut request = request;
                     self.tell_seen(&mut request.$caller);
                 )?
-                let answer = match &self.way {
-                    Way::Real(client) => client.$method(request, budget).await?,
-                    Way::Simulated(client) => client.$method(request, budget).await?,
+                let answer = match (&self.way, &self.relay) {
+                    $((Way::Real(client), Some($relay)) => {
+                        $relay.call(request, budget, |request, left| client.$method(request, left)).await?
+                    })?
+                    (Way::Real(client), _) => client.$method(request, budget).await?,
+                    // It uses the relay itself, so that it can record the whole call.
+                    (Way::Simulated(client), _) => client.$method(request, budget).await?,
                 };
                 $(self.see(answer.$header.as_ref());)?
                 Ok(answer)
@@ -133,9 +171,9 @@ macro_rules! calls {
 }
 
 calls! {
-    allocate(AllocateRequest) -> AllocateResponse with caller, header;
-    release(ReleaseRequest) -> ReleaseResponse with caller, header;
-    abort(AbortRequest) -> AbortResponse with caller, header;
+    allocate(AllocateRequest) -> AllocateResponse with caller, header through relay;
+    release(ReleaseRequest) -> ReleaseResponse with caller, header through relay;
+    abort(AbortRequest) -> AbortResponse with caller, header through relay;
     collect(CollectRequest) -> CollectResponse with caller, header;
     list_attachments(ListAttachmentsRequest) -> ListAttachmentsResponse with caller, header;
     get_attachment(GetAttachmentRequest) -> GetAttachmentResponse with caller, header;

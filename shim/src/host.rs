@@ -15,6 +15,8 @@ use crate::clock::Instant;
 use crate::kernel::{NetnsLocation, NetnsState};
 use crate::notice::Notice;
 use crate::probe;
+use crate::relay::Relay;
+use crate::relay::wire::Socket;
 
 /// The future of a host's method.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -47,8 +49,10 @@ pub trait Host: Send + Sync {
     fn probe<'a>(&'a self, probe: &'a probe::Request) -> Pending<'a, Vec<probe::Answer>>;
     /// Gives a notice to the machine's agent, if that runs.
     fn notify_agent(&self, notice: &Notice);
+    /// Connects to the relay of the machine's agent, if that runs.
+    fn connect_to_agent(&self) -> Option<Box<dyn Socket>>;
     /// The replicas, as a client with these options reaches them.
-    fn connect(self: Arc<Self>, options: Options) -> Arc<dyn Replicas>;
+    fn connect(self: Arc<Self>, options: Options, relay: Option<Arc<Relay>>) -> Arc<dyn Replicas>;
 }
 
 tokio::task_local!(static HOST: Arc<dyn Host>);

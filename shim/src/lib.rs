@@ -5,6 +5,7 @@
 //! - [`verbs`]: ADD, DEL, CHECK, GC, STATUS, VERSION, one file each.
 //! - [`session`]: the connection to the cluster; [`failure`]: turns its errors into CNI errors; [`rewind`]: handles a
 //!   virtual machine that was restored from a snapshot with memory.
+//! - [`relay`]: sends a call through the agent, which has a connection already.
 //! - [`node`]: the node file; [`machine`]: detects by its [`machine_id`] a clone that still has the original's node file,
 //!   and [`hardware`] one that has its machine id too.
 //! - [`statedir`]: the plugin's state folder. In it are [`epoch`], [`ledger`], [`spool`] (delivered by [`deliver`]),
@@ -50,6 +51,7 @@ mod planted;
 pub mod probe;
 pub mod program;
 pub mod reclaim;
+pub mod relay;
 pub mod rewind;
 pub mod seen;
 pub mod session;

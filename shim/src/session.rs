@@ -15,6 +15,7 @@ use crate::client::NodeClient;
 use crate::clock::Instant;
 use crate::ledger::{self, End};
 use crate::node::{self, NodeFile, Tls};
+use crate::relay::Relay;
 use crate::seen::{self, Seen};
 use crate::statedir::StateDir;
 use crate::{epoch, kernel};
@@ -122,12 +123,9 @@ impl Session {
     /// If endpoints or certificates of the node file cannot be used, or `/proc` is missing.
     pub fn open(node: NodeFile, context: CallContext) -> Result<Session, Error> {
         let Trace { parent: traceparent, state: tracestate, baggage } = context.trace.clone();
-        let client = NodeClient::new(Options {
-            traceparent,
-            tracestate,
-            baggage,
-            ..client_options(&node)?
-        })?;
+        let options = Options { traceparent, tracestate, baggage, ..client_options(&node)? };
+        let relay = Relay::new(&node, &options);
+        let client = NodeClient::with_relay(options, relay)?;
         Session::with_client(node, &context, client)
     }
 

@@ -18,6 +18,7 @@
 //! | `leader` | atomically | the last known leader, written by `quorate-client` |
 //! | `other-clusters/*/` | | the same files for other clusters, and their `servers`: [`crate::clusters`] |
 //! | `agent.sock` | | where the agent receives [`crate::notice`]s |
+//! | `relay.sock` | | where the agent takes calls for the cluster: [`crate::relay`] |
 //! | `agent.lock` | once | locked (flock) while an agent runs: one for each node |
 //! | `tables.lock` | once | locked (flock) while an ADD chooses the routing tables of a claim |
 //! | `*.format-1` | durably | in place of `epoch`, `machine` or `servers` while that file is of a newer release |

@@ -84,6 +84,9 @@ pub struct Plan {
     /// skipped.
     #[serde(default)]
     pub probes: bool,
+    /// Agents are killed or hang while they pass a call of the plugin on.
+    #[serde(default)]
+    pub interrupts_relays: bool,
     /// After all disks are lost, the procedure forms the next cluster. Otherwise `restore` or `cluster init` does.
     #[serde(default)]
     pub uses_procedure: bool,

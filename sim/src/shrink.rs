@@ -67,6 +67,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     add(&|plan| plan.skips_running_node = false);
     add(&|plan| plan.has_careless_operator = false);
     add(&|plan| plan.has_careless_claims = false);
+    add(&|plan| plan.interrupts_relays = false);
     add(&|plan| plan.probes = false);
     add(&|plan| plan.enrols = false);
     add(&|plan| plan.enrols_workers = false);
@@ -99,6 +100,7 @@ mod tests {
                 plan.skips_running_node,
                 plan.has_careless_operator,
                 plan.has_careless_claims,
+                plan.interrupts_relays,
                 plan.probes,
                 plan.enrols_workers,
                 plan.splits_reports,

@@ -1,4 +1,4 @@
-# Removes the plugin, the node file and the agent's socket from every node. Add this component to your overlay and apply it:
+# Removes the plugin, the node file and the agent's sockets from every node. Add this component to your overlay and apply it:
 #
 #   components: [../quorate/deploy/kustomize/uninstall]
 #

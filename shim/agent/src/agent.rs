@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quorate_netconf::cni::Code;
 use quorate_proto::v1;
 use quorate_shim::clock::Instant;
 use quorate_shim::failure::ADDRESS_IN_USE;
@@ -88,7 +89,10 @@ impl Agent {
     /// Counts a call of the plugin, and wakes the delivery if that can help.
     pub fn on_notice(&self, notice: &Notice) {
         self.metrics.count_call(notice);
-        if notice.spooled || notice.code != 0 {
+        // These say nothing against the connection, and can come with each ADD for a long time.
+        let refusals = [Code::PoolExhausted, Code::AddressTaken, Code::AddressOutsidePools];
+        let is_answered = notice.code == 0 || refusals.map(Code::number).contains(&notice.code);
+        if notice.spooled || !is_answered {
             self.connection.replace();
         }
         if notice.reason == ADDRESS_IN_USE {

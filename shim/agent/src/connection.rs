@@ -1,7 +1,7 @@
 //! The connection to the cluster that the parts of the agent share. A handshake for each call would
 //! cost the replicas far more than the calls.
 //!
-//! But the agent's health stands for that of the plugin, which needs a handshake each time. So the
+//! But the agent's health stands for that of the plugin, which needs a handshake without the agent. So the
 //! connection is replaced now and then, and whenever a new one might fail.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use quorate_client::CallError;
 use quorate_shim::{epoch, node, session};
 
-use crate::{install, nodefile, notices, reconcile, report, settings};
+use crate::{install, nodefile, reconcile, report, settings};
 
 /// Why a subcommand failed.
 #[derive(Debug, thiserror::Error)]
@@ -24,13 +24,18 @@ pub enum Error {
     /// The node file cannot be read.
     #[error(transparent)]
     Node(#[from] node::Error),
-    /// The socket cannot be removed.
-    #[error(transparent)]
-    Notices(#[from] notices::Error),
     /// The folder of ledger and spool cannot be used.
     #[error("cannot use state folder {}: {source}. --state-dir must be a writable folder", path.display())]
     StateDir {
         /// The folder.
+        path: PathBuf,
+        /// Error of the system.
+        source: io::Error,
+    },
+    /// A socket cannot be removed.
+    #[error("cannot remove socket {}: {source}. Remove it by hand", path.display())]
+    Socket {
+        /// Its path.
         path: PathBuf,
         /// Error of the system.
         source: io::Error,
@@ -141,8 +146,8 @@ impl Error {
             Error::AnotherAgent(_) => 4,
             Error::Install(install::Error::Target { .. })
             | Error::Node(_)
-            | Error::Notices(_)
             | Error::StateDir { .. }
+            | Error::Socket { .. }
             | Error::Listen { .. }
             | Error::Folder(_)
             | Error::Start(_)

@@ -36,6 +36,8 @@ pub enum Part {
     Incarnation,
     /// The socket for notifications from the plugin is open.
     Notices,
+    /// The socket for calls of the plugin is open.
+    Relay,
     /// The last reconciliation pass worked without restrictions.
     Reconciliation,
     /// With `--dra-profiles`: the socket for DRANET is open.

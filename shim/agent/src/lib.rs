@@ -12,6 +12,7 @@
 //!   pins the cluster's incarnation.
 //! - [`reconcile_loop`]: runs [`report`] (compares the ledger with the cluster) and [`reconcile`]
 //!   (releases the addresses of containers that no longer exist). `retirement`: remembers that this machine was retired.
+//! - [`relay`]: passes the calls of the plugin on over that connection.
 //! - [`dra`]: gives addresses to the devices of DRANET; `socket_file`: the file of a socket.
 //! - [`notices`]: notifications from the plugin; [`metrics`], [`health`], [`http`]: the agent's own
 //!   status; [`publish`]: sends it to the leader.
@@ -43,6 +44,7 @@ pub mod notices;
 pub mod publish;
 pub mod reconcile;
 pub mod reconcile_loop;
+pub mod relay;
 pub mod report;
 mod retirement;
 pub mod run;

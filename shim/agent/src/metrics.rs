@@ -71,6 +71,7 @@ pub struct Metrics {
     spooled: Counter,
     ignored: Counter,
     deliveries: Family<OutcomeLabels, Counter>,
+    relayed: Family<OutcomeLabels, Counter>,
     passes: Family<OutcomeLabels, Counter>,
     released: Family<ReasonLabels, Counter>,
     kept: Family<ReasonLabels, Gauge>,
@@ -120,6 +121,7 @@ impl Metrics {
             spooled: Counter::default(),
             ignored: Counter::default(),
             deliveries: Family::default(),
+            relayed: Family::default(),
             passes: Family::default(),
             released: Family::default(),
             kept: Family::default(),
@@ -148,6 +150,9 @@ impl Metrics {
         // Create all series now, so that `rate()` works from the first event on.
         for outcome in ["delivered", "set_aside", "stopped"] {
             metrics.deliveries.get_or_create(&OutcomeLabels { outcome }).inc_by(0);
+        }
+        for outcome in ["decided", "failed"] {
+            metrics.relayed.get_or_create(&OutcomeLabels { outcome }).inc_by(0);
         }
         for outcome in ["ok", "blind", "failed"] {
             metrics.passes.get_or_create(&OutcomeLabels { outcome }).inc_by(0);
@@ -178,6 +183,11 @@ impl Metrics {
             "dra_calls",
             "Calls of DRANET, by call and HTTP status",
             self.dra_calls.clone(),
+        );
+        registry.register(
+            "relayed_calls",
+            "Calls that the agent has passed on for the plugin. After `failed`, the plugin called the replicas itself",
+            self.relayed.clone(),
         );
         registry.register("reconciliations", "Reconciliation passes", self.passes.clone());
         registry.register(
@@ -287,6 +297,12 @@ impl Metrics {
     /// Counts a call of DRANET that was answered with this HTTP status.
     pub fn count_dra_call(&self, call: &'static str, code: u16) {
         self.dra_calls.get_or_create(&DraLabels { call, code }).inc();
+    }
+
+    /// Counts a call that the relay has passed on.
+    pub fn count_relayed(&self, is_decided: bool) {
+        let outcome = if is_decided { "decided" } else { "failed" };
+        self.relayed.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
     /// Counts an invalid notification.

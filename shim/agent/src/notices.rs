@@ -8,14 +8,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use quorate_netconf::cni;
-use quorate_shim::durable;
 use quorate_shim::notice::{self, Notice};
 use quorate_shim::statedir::StateDir;
 use tokio::net::UnixDatagram;
 
 use crate::socket_file::SocketFile;
 
-/// The socket cannot be opened or removed.
+/// The socket cannot be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use socket {}: {source}. Calls of the plugin are not counted", path.display())]
 pub struct Error {
@@ -70,15 +69,6 @@ impl Listener {
         }
         Ok(serde_json::from_slice(&bytes[..length]).ok())
     }
-}
-
-/// Removes the socket from this folder. True if it was there.
-///
-/// # Errors
-/// If the file cannot be removed.
-pub fn remove(dir: &StateDir) -> Result<bool, Error> {
-    let path = dir.path().join(notice::SOCKET);
-    durable::remove(&path).map_err(|source| Error { path, source })
 }
 
 /// The verb as a metric label; `other` if it is not a CNI verb.

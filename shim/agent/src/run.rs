@@ -19,8 +19,8 @@ use crate::notices::Listener;
 use crate::reconcile::Reconciler;
 use crate::settings::Run;
 use crate::{
-    delivery, enrolment, http, lock, nodefile, publish, reconcile_loop, uninstall_when_empty,
-    upkeep,
+    delivery, enrolment, http, lock, nodefile, publish, reconcile_loop, relay,
+    uninstall_when_empty, upkeep,
 };
 
 /// How long to wait for another agent to exit, for example during an update.
@@ -145,6 +145,7 @@ async fn run_parts(
         stopped.clone(),
     ));
     parts.spawn(receive(Arc::clone(&agent), stopped.clone()));
+    parts.spawn(relay::run(Arc::clone(&agent), stopped.clone()));
     parts.spawn(serve(listener, Arc::clone(&agent), stopped.clone()));
     let calls = call_cluster(&agent, settings, reconciler, stopped.clone());
     tracing::info!(http = %address, state = %dir.path().display(), "agent runs");

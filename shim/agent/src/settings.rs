@@ -95,7 +95,7 @@ pub enum Command {
     /// Install the plugin and write the node file once, then exit
     #[command(after_help = INSTALL_EXAMPLE)]
     Install(Box<Install>),
-    /// Remove the plugin, the node file and the agent's socket
+    /// Remove the plugin, the node file and the agent's sockets
     ///
     /// Refused while containers of this node hold addresses, according to the node's files or to
     /// the cluster.

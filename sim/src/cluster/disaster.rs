@@ -30,7 +30,7 @@ use super::procedure::{BackupFile, Caller};
 use super::{Cluster, Crash};
 use crate::disk::DiskSnapshot;
 use crate::event::{Moment, ReplicaChange, RunEvent};
-use crate::node::RENAMED;
+use crate::node::{Node, RENAMED};
 use crate::plan::Disaster;
 use crate::pods::controller::LAUNCHER;
 use crate::runtime::{SimRuntime, world};
@@ -132,7 +132,8 @@ impl Cluster {
         }
         // No request to the lost cluster, nor a late copy of one, may reach the new one.
         self.net().drain().await;
-        // An agent that has hung until now still has its answers to read. The judges must not take them for the new cluster's.
+        // An agent that hangs still has answers to read. The judges must not take them for the new cluster's.
+        world::until(RETRY_EVERY, || !self.nodes().iter().any(Node::agent_hangs)).await;
         world::sleep(Duration::from_nanos(1)).await;
         self.record(RunEvent::AllDisksLost);
         self.0.has_lost_disks.store(true, Relaxed);

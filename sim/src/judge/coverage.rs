@@ -11,7 +11,7 @@ use crate::cluster::{
 };
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
-use crate::node::{calls, plugin, rounds};
+use crate::node::{calls, plugin, relay, rounds};
 use crate::pods::racks::BRIDGED;
 use crate::pods::{blue, claims, controller, dranet, kubelet, lan};
 
@@ -138,6 +138,7 @@ impl Coverage {
             .chain(plugin::STEPS)
             .chain(claims::STEPS)
             .chain(calls::STEPS)
+            .chain(relay::STEPS)
             .chain(takeover::STEPS)
             .chain(upkeep::STEPS)
             .chain(enrolment::STEPS)

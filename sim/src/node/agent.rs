@@ -163,9 +163,13 @@ impl Node {
         lives
     }
 
+    pub(crate) fn agent_hangs(&self) -> bool {
+        self.state().agent_hangs > 0
+    }
+
     fn pause_hanging_agent(&self) {
         if let Some(running) = self.agent() {
-            world::freeze(running.id, self.state().agent_hangs > 0);
+            world::freeze(running.id, self.agent_hangs());
         }
     }
 
@@ -188,15 +192,19 @@ impl Node {
         if let Some(running) = self.agent()
             && let Some(provider) = running.provider.clone()
         {
-            let serve = async move { drop(answer.send(Box::pin(call(&provider)).await)) };
-            let serve = serve.instrument(running.process.span());
-            world::spawn(running.id, host::run_on(running.process.clone(), serve));
+            running.spawn(async move { drop(answer.send(Box::pin(call(&provider)).await)) });
         }
         answered
     }
 }
 
 impl RunningAgent {
+    /// Starts a task in its process.
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        let task = task.instrument(self.process.span());
+        world::spawn(self.id, host::run_on(self.process.clone(), task));
+    }
+
     async fn run(self: Arc<Self>, settings: Run, mut reconciler: Reconciler) {
         let (_never, stop) = watch::channel(false);
         let calls = Box::pin(run::call_cluster(&self.agent, &settings, &mut reconciler, stop));

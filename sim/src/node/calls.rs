@@ -11,9 +11,11 @@ use quorate_client::{CallError, Effect, Options, Reason};
 use quorate_proto::v1;
 use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_shim::client::{Replicas, Reply};
+use quorate_shim::relay::Relay;
 use tonic::Status;
 
 use super::process::Process;
+use super::relay::{BYPASSED, PASSED_ON};
 use super::transport::{self, error_of, of_read};
 use super::{Node, Role};
 use crate::cluster::operator::{revision as revision_of, timed};
@@ -72,7 +74,17 @@ impl Drop for OpenCall {
 pub(super) struct Connection {
     process: Arc<Process>,
     options: Options,
+    way: Way,
     attempts: AtomicU32,
+}
+
+/// How a client reaches the replicas.
+pub(super) enum Way {
+    Direct,
+    /// It tries the agent first.
+    Relay(Arc<Relay>),
+    /// It is the agent's, for one attempt of a plugin's call. The judges see only that call.
+    ForPlugin,
 }
 
 impl fmt::Debug for Connection {
@@ -81,8 +93,24 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// Sends a request of the service `Ipam`. With `pinned`, it has the incarnation of the connection.
+/// Sends a request of the service `Ipam`. With `pinned`, it has the incarnation of the connection. With `relayed`, it also
+/// goes through the agent.
 macro_rules! send {
+    ($own:ident.$method:ident(relayed $request:ident, $budget:ident) $($rest:tt)*) => {{
+        match &$own.way {
+            Way::Relay(relay) => {
+                let before = relay.attempts();
+                let call = relay.call($request.clone(), $budget, |request, left| async move {
+                    if relay.attempts() > before {
+                        $own.node().note(BYPASSED);
+                    }
+                    send!($own.$method(pinned request, left) $($rest)*)
+                });
+                Box::pin(call).await
+            }
+            Way::Direct | Way::ForPlugin => send!($own.$method(pinned $request, $budget) $($rest)*),
+        }
+    }};
     ($own:ident.$method:ident(pinned $request:ident, $budget:ident) $($rest:tt)*) => {{
         let mut request = $request.clone();
         request.caller = Some($own.caller(request.caller));
@@ -97,13 +125,13 @@ macro_rules! send {
             let request = admitted.map(|()| timed(Clone::clone(&$request), limit));
             async move { Ok(IpamClient::new(wire).$method(request?).await?.into_inner()) }
         };
-        transport::call($own.node(), $budget, attempt, |answer| &answer.header).await
+        transport::call($own.node(), ($budget, $own.options.max_attempts), attempt, |answer| &answer.header).await
     }};
 }
 
 impl Connection {
-    pub(super) fn open(process: Arc<Process>, options: Options) -> Arc<dyn Replicas> {
-        Arc::new(Connection { process, options, attempts: AtomicU32::new(0) })
+    pub(super) fn open(process: Arc<Process>, options: Options, way: Way) -> Arc<dyn Replicas> {
+        Arc::new(Connection { process, options, way, attempts: AtomicU32::new(0) })
     }
 
     fn node(&self) -> &Node {
@@ -150,6 +178,9 @@ impl Connection {
     }
 
     fn show_to_judges(&self, action: Action) -> OpenCall {
+        if matches!(self.way, Way::ForPlugin) {
+            return OpenCall(None);
+        }
         // An agent can hang, so only the plugin has a deadline.
         let started = self.process.plugin.as_ref().and_then(|run| run.started.get());
         let within =
@@ -279,7 +310,14 @@ impl Connection {
 
 impl Replicas for Connection {
     fn with_incarnation(&self, incarnation: String) -> Arc<dyn Replicas> {
-        Connection::open(self.process.clone(), Options { incarnation, ..self.options.clone() })
+        let options = Options { incarnation, ..self.options.clone() };
+        Connection::open(self.process.clone(), options, Way::Direct)
+    }
+
+    fn for_one_attempt(&self) -> Arc<dyn Replicas> {
+        self.node().note(PASSED_ON);
+        let options = Options { max_attempts: Some(1), ..self.options.clone() };
+        Connection::open(self.process.clone(), options, Way::ForPlugin)
     }
 
     fn attempts(&self) -> u32 {
@@ -294,11 +332,14 @@ impl Replicas for Connection {
         Box::pin(async move {
             let (node, attachment) = (self.node(), attachment(&request.attachment));
             let call = self.begin_add(&attachment, &request);
-            let is_held = || {
+            let is_held = &|| {
                 node.cluster().holds_adds()
                     && node.claim_pods().in_old_volumes.as_ref() != Some(&attachment)
             };
-            let answer = send!(self.allocate(pinned request, budget) unless is_held());
+            let answer = send!(self.allocate(relayed request, budget) unless is_held());
+            if matches!(self.way, Way::ForPlugin) {
+                return answer;
+            }
             let given = answer.iter().flat_map(|it| &it.allocation).flat_map(|it| &it.addresses);
             for address in
                 given.filter(|_| request.bridge_is_gateway).flat_map(|it| it.cidr.parse())
@@ -320,7 +361,7 @@ impl Replicas for Connection {
                 (attachment(&request.attachment), self.is_spooled(request.stamp));
             let stamp = self.node().ordered(request.stamp, &request.boot_id, &attachment);
             let call = self.begin(Action::Del { attachment, stamp, spooled });
-            let answer = send!(self.release(pinned request, budget));
+            let answer = send!(self.release(relayed request, budget));
             if let Some(run) = self.process.plugin.as_ref().filter(|_| !spooled) {
                 run.must_spool.store(answer.is_err(), Relaxed);
             }
@@ -336,7 +377,10 @@ impl Replicas for Connection {
     fn abort(&self, request: v1::AbortRequest, budget: Duration) -> Reply<'_, v1::AbortResponse> {
         Box::pin(async move {
             let (call, began) = (self.begin_abort(&request), world::now());
-            let answer = send!(self.abort(pinned request, budget));
+            let answer = send!(self.abort(relayed request, budget));
+            if matches!(self.way, Way::ForPlugin) {
+                return answer;
+            }
             // A pod's own address may return to it.
             for new in request.answers.iter().filter(|it| it.is_new) {
                 self.end_probe(&new.address, began, answer.as_ref().ok());

@@ -3,7 +3,8 @@
 //! - This file: a machine and its boots; `changes`: what faults do to it.
 //! - `files`: its disk; `containers`: its container runtime and kubelet; `process`: its kernel and clocks.
 //! - `plugin`, `agent`: start and kill the two programs; `rounds`: the agent's reports and passes.
-//! - `calls`: their calls of the cluster, as the judges see them; `transport`: the attempts of one call.
+//! - `calls`: their calls of the cluster, as the judges see them; `transport`: the attempts of one call; `relay`: the
+//!   socket between the two.
 
 mod agent;
 pub(crate) mod calls;
@@ -12,6 +13,7 @@ pub(crate) mod containers;
 mod files;
 pub(crate) mod plugin;
 mod process;
+pub(crate) mod relay;
 pub(crate) mod rounds;
 mod transport;
 

@@ -12,10 +12,12 @@ use quorate_shim::host::{Host, Pending};
 use quorate_shim::kernel::{NetnsLocation, NetnsState};
 use quorate_shim::notice::Notice;
 use quorate_shim::probe;
+use quorate_shim::relay::Relay;
+use quorate_shim::relay::wire::Socket;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Node;
-use super::calls::Connection;
+use super::calls::{Connection, Way};
 use super::containers::NETNS;
 use super::plugin::PluginRun;
 use super::rounds::Rounds;
@@ -188,7 +190,11 @@ impl Host for Process {
         }
     }
 
-    fn connect(self: Arc<Self>, options: Options) -> Arc<dyn Replicas> {
-        Connection::open(self, options)
+    fn connect_to_agent(&self) -> Option<Box<dyn Socket>> {
+        self.node.connect_to_relay()
+    }
+
+    fn connect(self: Arc<Self>, options: Options, relay: Option<Arc<Relay>>) -> Arc<dyn Replicas> {
+        Connection::open(self, options, relay.map_or(Way::Direct, Way::Relay))
     }
 }

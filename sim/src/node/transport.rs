@@ -21,11 +21,11 @@ const LEAST: Duration = Duration::from_millis(1);
 /// Longest pause before the second attempt. It doubles with each attempt, up to sixteen times.
 const BACK_OFF: Duration = Duration::from_millis(10);
 
-/// Asks one replica after the other, beginning with the last known leader. `budget` is by the node's clock. `attempt` gets a
-/// connection and its time limit.
+/// Asks one replica after the other, beginning with the last known leader. A single attempt is the agent's, and goes to
+/// any replica. `budget` is by the node's clock. `attempt` gets a connection and its time limit.
 pub(super) async fn call<A, F: Future<Output = Result<A, Status>>>(
     node: &Node,
-    budget: Duration,
+    (budget, max_attempts): (Duration, Option<u32>),
     attempt: impl Fn(Wire, Duration) -> F,
     header: fn(&A) -> &Option<v1::Header>,
 ) -> Result<A, CallError> {
@@ -33,7 +33,9 @@ pub(super) async fn call<A, F: Future<Output = Result<A, Status>>>(
     let left = || Duration::from_nanos(deadline.saturating_sub(world::now()));
     let leader =
         (0..cluster.size()).find(|seat| node.state().leader_hint == Some(cluster.address(*seat)));
-    let first = leader.unwrap_or_else(|| world::rng(|rng| rng.random_range(0..cluster.size())));
+    let first = leader
+        .filter(|_| max_attempts.is_none())
+        .unwrap_or_else(|| world::rng(|rng| rng.random_range(0..cluster.size())));
     let mut failed = CallError {
         effect: Effect::NotProposed,
         ..error_of(&Status::deadline_exceeded("no time left"))
@@ -57,6 +59,9 @@ pub(super) async fn call<A, F: Future<Output = Result<A, Status>>>(
             Effect::Refused => break,
             Effect::Unknown => is_unknown = true,
             Effect::NotProposed => {}
+        }
+        if max_attempts.is_some_and(|most| turn + 1 >= most as usize) {
+            break;
         }
         let longest = (BACK_OFF * (1 << turn.min(4))).min(left());
         world::sleep(world::rng(|rng| rng.random_range(Duration::ZERO..=longest))).await;

@@ -58,6 +58,7 @@ impl Plan {
             has_careless_operator: false,
             has_careless_claims: false,
             probes: false,
+            interrupts_relays: false,
             uses_procedure: false,
             saves_settings: false,
             losses: 0,
@@ -282,6 +283,10 @@ impl Plan {
         self.add_changes_of_racks(rng);
         self.has_careless_claims = self.has_careless_operator && rng.random_bool(0.5);
         self.probes = rng.random_bool(if self.skips_running_node { 0.8 } else { 0.3 });
+        // These parts need agents that stay down.
+        let stops_agents =
+            self.skips_running_node || self.has_careless_operator || self.healings > 0;
+        self.interrupts_relays = !stops_agents && rng.random_bool(0.5);
     }
 
     /// They need cluster version 4 from the start.

@@ -57,7 +57,8 @@ pub(super) fn start(node: &Node, places: usize) {
 /// DRANET leaves two calls for a new claim, and then its pod is deleted. DRANET has recorded nothing that it could release,
 /// and has not named the pod. So only the aborts release the addresses.
 async fn leave_twice(node: Node) {
-    let kills_agents = node.cluster().plan().claims.is_some_and(|claims| claims.kills_agents);
+    let plan = node.cluster().plan();
+    let kills_agents = plan.interrupts_relays || plan.claims.is_some_and(|it| it.kills_agents);
     while !node.is_winding_down() {
         let pod = ClaimPod { names: v1::Pod::default(), attachment: new_claim(&node) };
         let mut has_ended = true;

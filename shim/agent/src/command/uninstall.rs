@@ -8,18 +8,17 @@ use std::time::Duration;
 
 use quorate_client::CallError;
 use quorate_proto::v1;
-use quorate_shim::clusters;
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Session};
-use quorate_shim::spool;
 use quorate_shim::statedir::StateDir;
+use quorate_shim::{clusters, durable, notice, relay, spool};
 
 use crate::error::Error;
 use crate::install::Plugin;
 use crate::reconcile::records::{self, Ledger};
 use crate::reconcile::{cluster, earlier_names};
 use crate::settings::Uninstall;
-use crate::{certificate, lock, nodefile, notices};
+use crate::{certificate, lock, nodefile};
 
 /// Longer lists are cut off after this many lines.
 const MAX_LISTED: usize = 20;
@@ -29,7 +28,7 @@ const ASK: Duration = Duration::from_secs(10);
 /// plugin.
 const LONGEST_CALL: Duration = Duration::from_secs(600);
 
-/// Removes the plugin, the node file, the node's key and the agent's socket. Ledger, spool and epoch stay: they
+/// Removes the plugin, the node file, the node's key and the agent's sockets. Ledger, spool and epoch stay: they
 /// record what the node held, and a node that comes back needs them.
 ///
 /// # Errors
@@ -51,6 +50,13 @@ pub fn uninstall(settings: &Uninstall) -> Result<(), Error> {
         }
         (Ok(_nothing), _) => {}
     }
+    let socket = |name| {
+        let path = dir.path().join(name);
+        match durable::remove(&path) {
+            Ok(was_there) => Ok(("socket", path, was_there)),
+            Err(source) => Err(Error::Socket { path, source }),
+        }
+    };
     // The plugin first, so that none of its calls runs without the other files.
     for (what, path, was_there) in [
         (
@@ -68,7 +74,8 @@ pub fn uninstall(settings: &Uninstall) -> Result<(), Error> {
             certificate::path(&dir),
             certificate::remove(&dir).map_err(nodefile::Error::from)?,
         ),
-        ("socket", dir.path().join(quorate_shim::notice::SOCKET), notices::remove(&dir)?),
+        socket(notice::SOCKET)?,
+        socket(relay::SOCKET)?,
     ] {
         let path = path.display();
         tracing::info!(%path, "{what} {}", if was_there { "removed" } else { "was not there" });

@@ -5,7 +5,7 @@
 //!   host.
 //! - [`node_file`]: when the node file is written; [`incarnation`]: which cluster is pinned.
 //! - [`delivery`]: the spool; [`publish`]: the status for the leader.
-//! - [`dra`]: the socket for DRANET.
+//! - [`dra`]: the socket for DRANET; [`relay`]: that for the plugin's calls.
 //! - [`rest`]: what a node without changes asks of the cluster.
 //! - [`commands`]: the other subcommands.
 //! - [`reconcile`]: reconciliation and ledger reports, mostly without a process.
@@ -22,5 +22,6 @@ mod life;
 mod node_file;
 mod publish;
 mod reconcile;
+mod relay;
 mod rest;
 mod support;

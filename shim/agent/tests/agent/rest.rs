@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
+use quorate_netconf::cni::Code;
 use quorate_proto::v1;
 use quorate_scripted::{Call, Server, answer, header};
 use quorate_shim::notice::{self, Notice};
@@ -77,11 +78,13 @@ fn all_calls_share_a_connection_until_a_call_of_the_plugin_fails() {
     let site = Site::start();
     let connections =
         || BTreeSet::from_iter(site.server.arrived().iter().map(|call| call.from)).len();
+    let failed =
+        |code| Notice { version: notice::VERSION, verb: "ADD".into(), code, ..Notice::default() };
+    site.wait_for_passes();
+    notice::send(&site.node.dir(), &failed(Code::PoolExhausted.number())).unwrap();
     site.wait_for_passes();
     assert_eq!(connections(), 1, "{}", site.agent.log());
-    let failed =
-        Notice { version: notice::VERSION, verb: "ADD".into(), code: 11, ..Notice::default() };
-    notice::send(&site.node.dir(), &failed).unwrap();
+    notice::send(&site.node.dir(), &failed(Code::TryAgain.number())).unwrap();
     wait_for("a new connection", || connections() == 2);
 }
 

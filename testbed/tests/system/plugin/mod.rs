@@ -5,5 +5,6 @@ mod cases;
 mod end_to_end;
 mod identities;
 mod probes;
+mod relay;
 mod stored_pools;
 mod usable_addresses;
