@@ -21,6 +21,9 @@ const IFNAME: &str = "net1";
 /// Extra time before a call counts as late: on a busy machine a process waits before and after its work.
 const GRACE: Duration = Duration::from_secs(5);
 
+/// In one of so many calls, the node's agent is killed or frozen while it passes the call on.
+const INTERRUPTED: u32 = 50;
+
 /// Runs the plugin, limits the number of concurrent runs, and records them.
 pub(super) struct Caller {
     pub(super) recorder: Recorder,
@@ -61,13 +64,31 @@ impl Caller {
         let call = run.sandbox.call(run.verb);
         let (verb, within) = (run.verb, run.budget + GRACE);
         self.recorder.record(process, What::Invoke(call));
-        let outcome = tokio::time::timeout(within, execute(run)).await;
+        let (node, is_interrupted) = (run.sandbox.pod.node, rand::random_ratio(1, INTERRUPTED));
+        let call = async {
+            let outcome = tokio::time::timeout(within, execute(run)).await;
+            Ok(self.record_end(process, verb, within, outcome.ok().transpose()?))
+        };
+        let interruption =
+            async { if is_interrupted { node.interrupt_agent().await } else { Ok(()) } };
+        let (outcome, interrupted) = tokio::join!(call, interruption);
+        interrupted.and(outcome)
+    }
+
+    /// `outcome` is `None` if the call was killed for being late.
+    fn record_end(
+        &self,
+        process: Process,
+        verb: &str,
+        within: Duration,
+        outcome: Option<Outcome>,
+    ) -> Option<Outcome> {
         let (what, outcome) = match outcome {
-            Err(_elapsed) => (info(format!("{LATE}: killed after {within:?}")), None),
-            Ok(outcome) => interpret(verb, within, outcome?),
+            None => (info(format!("{LATE}: killed after {within:?}")), None),
+            Some(outcome) => interpret(verb, within, outcome),
         };
         self.recorder.record(process, what);
-        Ok(outcome)
+        outcome
     }
 
     /// Records a DEL that the main plugin reported as successful without calling the IPAM plugin. Some plugins do this

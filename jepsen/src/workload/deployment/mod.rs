@@ -1,5 +1,5 @@
 //! Pods on many nodes, through the real plugin binary and real agents: created and deleted the way kubelet and
-//! container runtimes do it, including their repeated and abandoned calls.
+//! container runtimes do it, including their repeated and abandoned calls. Agents are killed and frozen in the middle of calls.
 //!
 //! - [`scale`]: numbers of pods and nodes, and time limits.
 //! - [`site`]: the nodes of a run, and the waves of pods on them.

@@ -10,8 +10,9 @@ use quorate_client::Endpoint;
 use quorate_testbed::cri::Runtime;
 use quorate_testbed::plugin;
 use quorate_testbed::plugin::CLUSTER;
-use quorate_testbed::process::Process;
+use quorate_testbed::process::{Process, Signal};
 use serde_json::{Value, json};
+use tokio::sync::Mutex;
 
 use super::netns::Netns;
 use super::scale::Scale;
@@ -21,6 +22,10 @@ use crate::checker::deployment::POOL;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Pause between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// About the time of a call of the plugin while many run.
+const USUAL_CALL: Duration = Duration::from_millis(50);
+/// Longer than the plugin waits for the agent's answer.
+const LONGEST_FREEZE: Duration = Duration::from_millis(1_500);
 /// Intervals of the agents. They are much shorter than usual, so that an agent finds leaked addresses within a minute.
 /// `--min-age` must be longer than any ADD in a run.
 const INTERVALS: [(&str, &str); 6] = [
@@ -44,7 +49,7 @@ pub(super) struct Node {
     pub(super) network: Value,
     namespaces: PathBuf,
     file: PathBuf,
-    agent: Process,
+    agent: Mutex<Process>,
     /// Permanent pod of another network, as every node has one. It shows the agent that network namespaces are
     /// visible.
     _system: Netns,
@@ -100,7 +105,7 @@ impl Node {
                 "delTimeoutMs": shared.scale.del.as_millis(),
             },
         });
-        let agent = Process::start(agent, &home.join("agent.log"))?;
+        let agent = Mutex::new(Process::start(agent, &home.join("agent.log"))?);
         Ok(Node { name, number, runtime, network, namespaces, file, agent, _system: system })
     }
 
@@ -108,12 +113,16 @@ impl Node {
     pub(super) async fn ready(&mut self) -> Result<()> {
         let start = Instant::now();
         loop {
-            let ended = self.agent.exit_status()?;
+            let ended = self.agent.get_mut().exit_status()?;
             if ended.is_none() && self.is_pinned()? {
                 return Ok(());
             }
             if ended.is_some() || start.elapsed() > START_TIMEOUT {
-                bail!("the agent of {} is not ready: {ended:?} {}", self.name, self.agent.tail(20));
+                bail!(
+                    "the agent of {} is not ready: {ended:?} {}",
+                    self.name,
+                    self.agent.get_mut().tail(20)
+                );
             }
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
@@ -122,6 +131,19 @@ impl Node {
     fn is_pinned(&self) -> Result<bool> {
         let file: Value = serde_json::from_slice(&std::fs::read(&self.file)?)?;
         Ok(file["incarnation"].as_str().is_some_and(|id| !id.is_empty()))
+    }
+
+    /// Kills the agent and starts it again, or freezes it for a while. That begins at some time within a usual call.
+    pub(super) async fn interrupt_agent(&self) -> Result<()> {
+        tokio::time::sleep(rand::random_range(Duration::ZERO..USUAL_CALL)).await;
+        let Ok(mut agent) = self.agent.try_lock() else { return Ok(()) };
+        if rand::random() {
+            agent.kill()?;
+            return agent.restart();
+        }
+        agent.signal(Signal::STOP)?;
+        tokio::time::sleep(rand::random_range(Duration::ZERO..LONGEST_FREEZE)).await;
+        agent.signal(Signal::CONT)
     }
 
     /// Creates a network namespace for a sandbox.
