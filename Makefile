@@ -67,12 +67,12 @@ fix: ## Fix the format, and lints that can be fixed automatically
 	@$(ENV) cargo clippy --workspace --all-targets --locked --fix --allow-dirty --allow-staged
 	@$(ENV) cargo fmt --all
 
-bench: ## Measure single allocations and throughput, compared with etcd (ARGS="--rounds 3 --before FOLDER")
-	@scripts/setup.sh etcd
+bench: ## Measure single allocations and throughput, compared with etcd (ARGS="--rounds 3 --zones --before FOLDER")
+	@scripts/setup.sh bench && scripts/setup.sh etcd
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) PATH="$$QUORATE_TOOLS/etcd/usr/bin:$$PATH" $(BUILT)/release/quorate-bench allocation $(ARGS)
 
-bench-fleet: setup ## Measure what 50, 500 and 5,000 nodes cost the replicas, at rest and in faults (ARGS="--nodes 50")
+bench-fleet: setup ## Measure what 50, 500 and 5,000 nodes cost the replicas, at rest and in faults (ARGS="--nodes 50 --before FOLDER")
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) ulimit -n "$$(ulimit -Hn)"; $(BUILT)/release/quorate-bench fleet $(ARGS)
 
@@ -85,7 +85,7 @@ bench-enrol: setup ## Measure how long 5,000 nodes take to enrol at once (ARGS="
 	@$(ENV) ulimit -n "$$(ulimit -Hn)"; $(BUILT)/release/quorate-bench enrol $(ARGS)
 
 # Uses the static plugin of a release. The other binaries are release builds too, because every ADD uses them.
-bench-shim: plugin ## Measure time and memory of plugin calls, compared with host-local (ARGS=--insecure)
+bench-shim: plugin ## Measure time and memory of plugin calls, compared with host-local (ARGS="--zones --before FOLDER")
 	@scripts/setup.sh bench
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) host="$$(rustc -vV | sed -n 's/^host: //p')"; \

@@ -138,7 +138,13 @@ missing_faults() {
 missing_clocks() { any_file '/usr/lib/*/faketime/libfaketimeMT.so.1' || echo libfaketime; }
 
 # GNU time measures the peak memory of a child process.
-missing_meters() { [ -x /usr/bin/time ] || echo time; have etcd || echo etcd-server; }
+missing_meters() {
+  [ -x /usr/bin/time ] || echo time
+  have etcd || echo etcd-server
+  have strace || echo strace
+  have iptables || echo iptables
+  have ip || echo iproute2
+}
 
 # Prints the package name for this release of Debian.
 resolve() {

@@ -115,6 +115,17 @@ impl Binaries {
         Ok(planted)
     }
 
+    /// Links to these binaries in a folder that has a replica and a plugin of its own.
+    ///
+    /// # Errors
+    /// The folder cannot be written, or lacks one of the two.
+    pub fn complete(&self, folder: &Path) -> Result<Binaries> {
+        for name in ["quorate-agent", "quoratectl"] {
+            std::os::unix::fs::symlink(self.folder.join(name), folder.join(name))?;
+        }
+        Binaries::in_folder(folder)
+    }
+
     /// The variable that selects the planted bug, for callers that clear the environment.
     pub fn environment(&self) -> Option<(&'static str, &str)> {
         self.planted.as_deref().map(|bug| (BUG_VARIABLE, bug))

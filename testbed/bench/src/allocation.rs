@@ -1,5 +1,6 @@
 //! The latency of one allocation and the throughput of many, compared with [`etcd`]. Three replicas and the clients run
-//! on this machine. The clients keep their connections, which go straight to the leader, without TLS.
+//! on this machine. The clients keep their connections, which go straight to the leader, without TLS. Those of Quorate are
+//! the client of an agent, so the calls of a connection share a stream.
 //!
 //! Absolute numbers depend on the machine and the moment. So the stores take turns, each time with a new cluster, and a
 //! ratio is always between two turns of one round.
@@ -8,18 +9,18 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use futures::future::try_join_all;
-use quorate_client::Client;
+use quorate_client::{Client, Options};
 use quorate_proto::v1::Attachment;
-use quorate_testbed::binaries::Binaries;
-use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, summary};
 use quorate_testbed::requests;
 
 use self::etcd::Etcd;
 use self::report::{Report, Step, Store, Turn};
 use crate::Count;
+use crate::builds::Build;
+use crate::zones::Setting;
 
 mod etcd;
 mod report;
@@ -49,6 +50,8 @@ pub(crate) struct Plan {
     /// A folder with the binaries of another build, which takes turns too.
     #[arg(long, value_name = "FOLDER")]
     before: Option<PathBuf>,
+    #[command(flatten)]
+    setting: Setting,
 }
 
 /// A connection to a store of addresses.
@@ -80,23 +83,22 @@ impl Connection for Client {
 /// # Errors
 /// A cluster does not start, or a call fails, which must not happen under load.
 pub(crate) async fn run(plan: &Plan) -> Result<Report> {
-    let (version, time) = (etcd::version()?, Duration::from_secs(plan.seconds));
-    let mut stores = vec![(Store::Quorate, Some(Binaries::find()?)), (Store::Etcd, None)];
+    let (setting, time) = (plan.setting.enter()?, Duration::from_secs(plan.seconds));
+    let (version, etcd) = (etcd::version()?, etcd::Program::find(plan.setting)?);
+    let mut stores =
+        vec![(Store::Quorate, Some(Build::this(None, plan.setting)?)), (Store::Etcd, None)];
     if let Some(folder) = &plan.before {
-        let binaries = Binaries::in_folder(folder).ok().with_context(|| {
-            format!("--before: {} lacks the binaries. Build the other version, and give its target/release folder", folder.display())
-        })?;
-        stores.push((Store::Before, Some(binaries)));
+        stores.push((Store::Before, Some(Build::before(folder, plan.setting)?)));
     }
     let (disk, mut steps) = (fdatasync()?, Vec::new());
     for &clients in &plan.clients {
         let mut step = Step { clients, ..Step::default() };
         for _round in 0..plan.rounds {
-            for (store, binaries) in &stores {
-                let turn = match binaries {
-                    Some(binaries) => turn_of_quorate(binaries, clients, time).await?,
+            for (store, build) in &stores {
+                let turn = match build {
+                    Some(build) => turn_of_quorate(build, clients, time).await?,
                     None => {
-                        let etcd = Etcd::start()?;
+                        let etcd = Etcd::start(&etcd)?;
                         measure(async || etcd.connect().await, clients, time).await?
                     }
                 };
@@ -106,7 +108,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         }
         steps.push(step);
     }
-    Ok(Report::new(version, disk, steps))
+    Ok(Report::new((setting, version), disk, steps, !plan.setting.zones))
 }
 
 fn fdatasync() -> Result<Summary> {
@@ -121,11 +123,11 @@ fn fdatasync() -> Result<Summary> {
     Ok(summary(durations))
 }
 
-async fn turn_of_quorate(binaries: &Binaries, clients: usize, time: Duration) -> Result<Turn> {
-    let binaries = Some(binaries.clone());
-    let cluster = Cluster::start(Config { binaries, ..Config::as_deployed() }).await?;
+async fn turn_of_quorate(build: &Build, clients: usize, time: Duration) -> Result<Turn> {
+    let cluster = build.cluster(false).await?;
     cluster.create_pool(POOL, RANGE).await?;
-    measure(async || cluster.new_client(), clients, time).await
+    let leader = Options::new(vec![cluster.endpoint(cluster.leader().await?).clone()]);
+    measure(async || Ok(Client::long_lived(leader.clone())?), clients, time).await
 }
 
 async fn measure<C: Connection>(

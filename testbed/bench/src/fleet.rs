@@ -1,6 +1,7 @@
 //! What thousands of nodes cost the replicas, in the phases of [`Kind`].
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +19,9 @@ use self::nodes::{Nodes, Pod};
 use self::pods::Add;
 use self::report::{Kind, Phase, Report};
 use crate::Count;
+use crate::builds::Build;
 use crate::cgroup::{Cgroup, Limits};
+use crate::zones::Setting;
 
 mod meter;
 mod nodes;
@@ -56,6 +59,10 @@ pub(crate) struct Plan {
     /// Only compare plain pools with a subnet for each node, on 8 rails and up to 1000 nodes.
     #[arg(long)]
     only_rails: bool,
+    /// A folder with the binaries of another build. Its replicas get the cold start and the rest of each fleet too, from plugins
+    /// that call them without the agent.
+    #[arg(long, value_name = "FOLDER")]
+    before: Option<PathBuf>,
 }
 
 /// Measures rails, a cluster with no or one node, a weak one, and then a new one with each fleet.
@@ -74,6 +81,13 @@ pub(crate) async fn run(plan: &Plan, output: Output) -> Result<Report> {
     let mut phases = Stage::new(0, output).await?.alone(plan.adds, time).await?;
     phases.extend(overload(most.min(OVERLOADING), time / 3, output).await?);
     for &nodes in &plan.nodes {
+        if let Some(folder) = &plan.before {
+            let build = Build::before(folder, Setting { zones: false })?;
+            let mut stage = Stage::on(build.cluster(true).await?, nodes, output);
+            stage.is_before = true;
+            Box::pin(stage.start_fleet(plan.pods, time)).await?;
+            phases.extend(stage.phases);
+        }
         phases
             .extend(Box::pin(Stage::new(nodes, output).await?.with_fleet(plan.pods, time)).await?);
     }
@@ -85,7 +99,7 @@ async fn overload(count: usize, time: Duration, output: Output) -> Result<Vec<Ph
     // Dropped after the cluster, when the groups are empty.
     let mut groups = Vec::new();
     let mut stage = Stage::new(count, output).await?;
-    let nodes = Arc::new(Nodes::start(&stage.cluster, count, Duration::ZERO).await?);
+    let nodes = Arc::new(Nodes::start(&stage.cluster, count, Duration::ZERO).await?.with_relays());
     timeout(LONGEST, until_pinned(&stage.cluster, &nodes))
         .await
         .context("nodes have not enrolled")??;
@@ -110,6 +124,8 @@ fn show(output: Output, line: &str) -> Result<()> {
 /// A cluster, and what was measured on it.
 struct Stage {
     cluster: Cluster,
+    /// The replicas are those of `--before`.
+    is_before: bool,
     nodes: usize,
     output: Output,
     phases: Vec<Phase>,
@@ -120,13 +136,18 @@ struct Stage {
 impl Stage {
     async fn new(nodes: usize, output: Output) -> Result<Stage> {
         let cluster = Cluster::start(Config { tls: true, ..Config::as_deployed() }).await?;
-        Ok(Stage { cluster, nodes, output, phases: Vec::new(), given: BTreeSet::new() })
+        Ok(Stage::on(cluster, nodes, output))
+    }
+
+    fn on(cluster: Cluster, nodes: usize, output: Output) -> Stage {
+        let (phases, given) = Default::default();
+        Stage { cluster, is_before: false, nodes, output, phases, given }
     }
 
     async fn alone(mut self, count: usize, time: Duration) -> Result<Vec<Phase>> {
         self.rest(Kind::Idle, time / 2).await?;
         self.nodes = 1;
-        let nodes = Nodes::start(&self.cluster, 1, Duration::ZERO).await?;
+        let nodes = Nodes::start(&self.cluster, 1, Duration::ZERO).await?.with_relays();
         timeout(PATIENCE, until_pinned(&self.cluster, &nodes))
             .await
             .context("the node has not enrolled")??;
@@ -147,8 +168,9 @@ impl Stage {
         Ok(self.phases)
     }
 
-    async fn with_fleet(mut self, pods: usize, time: Duration) -> Result<Vec<Phase>> {
-        let nodes = &Arc::new(Nodes::start(&self.cluster, self.nodes, time).await?);
+    async fn start_fleet(&mut self, pods: usize, time: Duration) -> Result<Arc<Nodes>> {
+        let nodes = Nodes::start(&self.cluster, self.nodes, time).await?;
+        let nodes = &Arc::new(if self.is_before { nodes } else { nodes.with_relays() });
         self.phase(Kind::Enrolment, async |cluster, _| {
             sleep(time).await;
             until_pinned(cluster, nodes).await.map(|()| Vec::new())
@@ -157,6 +179,11 @@ impl Stage {
         self.phase(Kind::ColdStart, async |_, _| pods::cold_start(nodes, pods).await).await?;
         self.rest(Kind::AllChanged, time).await?;
         self.rest(Kind::AtRest, time).await?;
+        Ok(nodes.clone())
+    }
+
+    async fn with_fleet(mut self, pods: usize, time: Duration) -> Result<Vec<Phase>> {
+        let nodes = &self.start_fleet(pods, time).await?;
         // By default, every agent calls within this time.
         let pause = time / 4;
         self.phase(Kind::FailOver, async |cluster, meter| {
@@ -231,6 +258,7 @@ impl Stage {
         let calls = meter::calls(cluster, leader).await? - calls;
         let phase = Phase {
             kind,
+            is_before: self.is_before,
             nodes: self.nodes,
             seconds,
             replicas,

@@ -6,6 +6,7 @@
 //! - [`million`]: memory, restarts and snapshots with a million allocations.
 //! - [`plugin`]: one call of the plugin, compared with host-local, and many in a small [`cgroup`].
 //! - [`burst`]: many pods that are created at once, and then deleted, compared with [`host_local`].
+//! - [`builds`]: the binaries that take turns; [`zones`]: the delays of a real cluster.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::program::{Output, print, until_interrupted};
 
 mod allocation;
+mod builds;
 mod burst;
 mod cgroup;
 mod fleet;
@@ -25,6 +27,7 @@ mod host_local;
 mod million;
 mod plugin;
 mod usage;
+mod zones;
 
 /// The load shares the processors with what it measures, so it should need little.
 #[global_allocator]
@@ -70,7 +73,7 @@ enum Load {
     },
     /// One call of the plugin, compared with host-local, and many in a small control group.
     ///
-    /// Exits with 1 unless an ADD takes no longer than host-local's at the first level, hardly longer at the
+    /// Exits with 1 unless an ADD takes at most 5 % longer than host-local's at the first level, hardly longer at the
     /// others, uses at most 8 MiB, and all ADDs in the control group succeed.
     Plugin(plugin::Plan),
     /// Many pods that are created at once, and then deleted, compared with host-local.

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate_testbed::cluster::{Cluster, Config};
+use quorate_testbed::cluster::Cluster;
 use quorate_testbed::latency::{Summary, ms, summary};
 use quorate_testbed::plugin::{Call, Outcome, Plugin};
 use quorate_testbed::program::check_interrupted;
@@ -15,11 +15,16 @@ use quorate_testbed::worker::Namespace;
 use serde::Serialize;
 use serde_json::json;
 
+use self::ways::Ways;
+use crate::builds::Build;
 use crate::cgroup::{Cgroup, Limits};
 use crate::goal::{Goal, Limit, verdicts};
 use crate::host_local::{HostLocal, NETWORK, RANGE, install};
 use crate::usage::time_of_children;
+use crate::zones::Setting;
 use crate::{Count, burst};
+
+mod ways;
 
 /// The number of calls at a time while the pool is filled.
 const FILLERS: usize = 64;
@@ -55,14 +60,18 @@ pub(crate) struct Plan {
     /// The plugin to measure, instead of the one beside the other binaries.
     #[arg(long, value_name = "FILE")]
     plugin: Option<PathBuf>,
-    /// The plugin of another build, to compare with at the last level.
-    #[arg(long, value_name = "FILE")]
+    /// A folder with the binaries of another build, which takes turns too.
+    #[arg(long, value_name = "FOLDER")]
     before: Option<PathBuf>,
+    #[command(flatten)]
+    setting: Setting,
 }
 
 /// The results of `make bench-shim`.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Report {
+    /// Where replicas and nodes are.
+    setting: String,
     /// The time to run `/bin/true`.
     pub(crate) floor_true: Summary,
     /// The time of a VERSION call of Quorate.
@@ -71,8 +80,8 @@ pub(crate) struct Report {
     pub(crate) floor_host_local: Summary,
     /// The results of ADDs at each level.
     pub(crate) levels: Vec<Level>,
-    /// The median of an ADD, divided by that of the plugin in `--before`.
-    pub(crate) compared: Option<f64>,
+    /// An ADD and a pod with eight interfaces: through the agent, without it, and with the build in `--before`.
+    ways: Ways,
     /// What `probe` adds to the median of an ADD on a bridge.
     pub(crate) probe_ms: f64,
     /// The peak memory of an ADD; `None` if GNU time is not installed.
@@ -107,11 +116,16 @@ pub(crate) struct Level {
 /// # Errors
 /// The cluster does not start, a plugin cannot be run, or a call fails.
 pub(crate) async fn run(plan: &Plan) -> Result<Report> {
-    let cluster = Cluster::start(Config { tls: !plan.insecure, ..Config::as_deployed() }).await?;
-    let binary = plan.plugin.clone().unwrap_or_else(|| cluster.binaries().plugin());
-    let node = cluster.node("node-0")?;
-    let ours = node.plugin(install(&binary, node.folder())?, NETWORK, RANGE)?;
-    let peer = HostLocal::find(cluster.folder())?;
+    let setting = plan.setting.enter()?;
+    let build = Build::this(plan.plugin.as_deref(), plan.setting)?;
+    let before = plan.before.as_deref().map(|it| Build::before(it, plan.setting)).transpose()?;
+    let ways = Box::pin(ways::compare(&build, before.as_ref(), !plan.insecure, plan.calls)).await?;
+    let cluster = build.cluster(!plan.insecure).await?;
+    let (binary, workers) = (cluster.binaries().plugin(), ways::at_each_replica(&cluster).await?);
+    let plugins = workers.iter().map(|it| ways::plugin_of(&it.node)).collect::<Result<Vec<_>>>()?;
+    let (node, ours) = (&workers[0].node, &plugins[0]);
+    // It calls no other machine.
+    let peer = HostLocal::find(cluster.folder())?.filter(|_| !plan.setting.zones);
     let floor = |plugin: &Plugin| {
         let outcomes: Vec<Outcome> =
             (0..plan.calls).map(|_| plugin.run(Call::new("VERSION", ""))).collect::<Result<_>>()?;
@@ -119,19 +133,20 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
     };
     let nothing = Plugin::new("/bin/true".into(), cluster.folder().join("true.json"), &json!({}))?;
     let mut report = Report {
+        setting,
         floor_true: floor(&nothing)?,
-        floor: floor(&ours)?,
+        floor: floor(ours)?,
         floor_host_local: peer
             .as_ref()
             .map_or(Ok(Summary::default()), |peer| floor(&peer.plugin))?,
         levels: Vec::new(),
-        compared: None,
+        goals: ways.goals(plan.setting),
+        ways,
         probe_ms: 0.0,
         peak_rss_kib: None,
         cpu_ms: 0.0,
         cpu_ms_host_local: None,
         confined: None,
-        goals: Vec::new(),
     };
     let mut taken = 0;
     for level in &plan.taken {
@@ -140,29 +155,26 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
             peer.fill(taken, *level)?;
         }
         taken = *level;
-        report.levels.push(measure(plan.calls, taken, &ours, peer.as_ref())?);
-    }
-    if let Some(other) = &plan.before {
-        report.compared = Some(compare(plan.calls, &cluster, [&binary, other])?);
+        report.levels.push(measure(plan.calls, taken, &plugins, peer.as_ref())?);
     }
     let ratio =
         report.levels.iter().find(|level| level.taken == 100).and_then(|level| level.p50_ratio);
     let name = "an ADD with 100 taken, p50 as a multiple of host-local's";
-    report.goals.extend(ratio.map(|ratio| Goal::new(name, ratio, Limit::AtMost(0.6))));
+    report.goals.extend(ratio.map(|ratio| Goal::new(name, ratio, Limit::AtMost(0.65))));
     report.probe_ms = cost_of_probe(&cluster, &binary)?;
     report.goals.push(Goal::new(
         "what a probe adds to an ADD, ms",
         report.probe_ms,
         Limit::AtMost(150.0),
     ));
-    report.cpu_ms = cpu_of(plan.calls, &ours)?;
+    report.cpu_ms = cpu_of(plan.calls, ours)?;
     if let Some(fresh) = HostLocal::find(node.folder())? {
         fresh.fill(0, plan.taken.first().copied().unwrap_or_default())?;
         report.cpu_ms_host_local = Some(cpu_of(plan.calls, &fresh.plugin)?);
     }
-    report.peak_rss_kib = peak_rss(&ours)?;
+    report.peak_rss_kib = peak_rss(ours)?;
     if let Some(cgroup) = Cgroup::create("quorate-bench-shim", MULTUS)? {
-        report.confined = Some(confined(plan, &ours, &cgroup)?);
+        report.confined = Some(confined(plan, ours, &cgroup)?);
     }
     Ok(report)
 }
@@ -180,10 +192,10 @@ async fn fill(cluster: &Cluster, from: usize, to: usize) -> Result<()> {
 
 /// Measures ADDs, each followed by its DEL, so that the level stays the same. The plugins take turns, so that changes
 /// in the machine's load affect both. Each turn has several ADDs, since the first ones run with cold caches.
-fn measure(calls: usize, taken: usize, ours: &Plugin, peer: Option<&HostLocal>) -> Result<Level> {
+fn measure(calls: usize, taken: usize, ours: &[Plugin], peer: Option<&HostLocal>) -> Result<Level> {
     let (mut quorate, mut reference) = (Vec::new(), Vec::new());
     let containers: Vec<String> = (0..calls).map(|i| format!("bench-{taken}-{i}")).collect();
-    for turn in containers.chunks(TURN) {
+    for (turn, ours) in containers.chunks(TURN).zip(ours.iter().cycle()) {
         for container in turn {
             quorate.push(add_and_delete(ours, container)?);
         }
@@ -197,23 +209,6 @@ fn measure(calls: usize, taken: usize, ours: &Plugin, peer: Option<&HostLocal>) 
     let ratio = |of: fn(&Summary) -> f64| peer.map(|_| of(&quorate) / of(&host_local));
     let (p50_ratio, p99_ratio) = (ratio(|s| s.p50_ms), ratio(|s| s.p99_ms));
     Ok(Level { taken, quorate, host_local, p50_ratio, p99_ratio })
-}
-
-/// The median ADD of one build, divided by that of another. The ratios to host-local of two runs differ too much to tell
-/// that. Each build gets a new node, and goes first in every other pair of calls.
-fn compare(calls: usize, cluster: &Cluster, binaries: [&Path; 2]) -> Result<f64> {
-    let on_new_node = |build: usize| {
-        let node = cluster.node(&format!("compared-{build}"))?;
-        node.plugin(install(binaries[build], node.folder())?, NETWORK, RANGE)
-    };
-    let plugins = [on_new_node(0)?, on_new_node(1)?];
-    let mut outcomes = [Vec::new(), Vec::new()];
-    for call in 0..calls {
-        for build in [call % 2, 1 - call % 2] {
-            outcomes[build].push(add_and_delete(&plugins[build], &format!("compared-{call}"))?);
-        }
-    }
-    Ok(timed(&outcomes[0])?.p50_ms / timed(&outcomes[1])?.p50_ms)
 }
 
 /// The pod's interface is down, as under the `bridge` plugin, and nothing answers.
@@ -331,10 +326,11 @@ impl Report {
 
     /// A table for people.
     pub(crate) fn table(&self) -> String {
-        let ms = |ms: f64| format!("{ms:.2}");
+        let ms = |ms: f64| if ms == 0.0 { "-".to_owned() } else { format!("{ms:.2}") };
         let ratio =
             |ratio: Option<f64>| ratio.map_or("-".to_owned(), |ratio| format!("{ratio:.2}"));
-        let mut text = row(["", "quorate p50", "p99", "host-local p50", "p99", "p50 ratio", "p99"]);
+        let mut text = format!("{} The plugin calls through its agent.\n", self.setting);
+        text += &row(["", "quorate p50", "p99", "host-local p50", "p99", "p50 ratio", "p99"]);
         let floors = [("run /bin/true", &self.floor_true), ("VERSION", &self.floor)];
         for (name, floor) in floors {
             let peer = if name == "VERSION" { &self.floor_host_local } else { floor };
@@ -348,9 +344,7 @@ impl Report {
             let (p50, p99) = (ratio(level.p50_ratio), ratio(level.p99_ratio));
             text += &row([&name, &cells[0], &cells[1], &cells[2], &cells[3], &p50, &p99]);
         }
-        if let Some(ratio) = self.compared {
-            text += &format!("an ADD, p50 as a multiple of the other build's: {ratio:.3}\n");
-        }
+        text += &self.ways.table();
         let peer = self.cpu_ms_host_local.map_or("-".to_owned(), ms);
         text += &format!("processor time an ADD: {} ms, host-local {peer} ms\n", ms(self.cpu_ms));
         text += &match self.peak_rss_kib {

@@ -26,6 +26,16 @@ fn quorate_and_etcd_take_turns() {
 }
 
 #[test]
+#[ignore = "needs root"]
+fn across_zones_an_allocation_waits_for_two_round_trips_and_a_sync() {
+    let report = report("allocation --clients=1 --rounds=1 --seconds=1 --zones");
+    for store in ["quorate", "etcd"] {
+        let turn = &report["steps"][0]["turns"][store][0];
+        assert!(turn["allocate"]["p50_ms"].as_f64() > Some(5.5), "{report}");
+    }
+}
+
+#[test]
 #[ignore = "takes long"]
 fn a_fleet_goes_through_all_phases_without_a_failed_add() {
     let mut phases = report("fleet --nodes=3 --pods=2 --seconds=1 --adds=4")["phases"].take();
@@ -41,10 +51,15 @@ fn a_fleet_goes_through_all_phases_without_a_failed_add() {
 
 #[test]
 fn the_plugin_is_compared_with_host_local_and_another_build() {
-    let other = Binaries::find().unwrap().plugin();
+    let other = Binaries::find().unwrap().folder().to_owned();
     let report =
         report(&format!("plugin --taken=100 --calls=10 --confined=1 --before={}", other.display()));
-    assert!(report["compared"].as_f64() > Some(0.0), "{report}");
+    let ways = &report["ways"];
+    assert_eq!(
+        each(ways, "name"),
+        json!(["through the agent", "without the agent", "the other build"])
+    );
+    assert_eq!(each(&each(ways, "large_pod"), "count"), json!([3, 3, 3]));
     let level = &report["levels"][0];
     assert_eq!([&level["quorate"]["count"], &level["host_local"]["count"]], [10, 10]);
     assert_eq!(report["goals"][0]["measured"]["median"], level["p50_ratio"]);

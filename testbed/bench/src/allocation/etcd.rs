@@ -4,6 +4,7 @@
 //! writes the owner if the address has none, and one deletes it if it is still the same.
 
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -16,12 +17,28 @@ use quorate_testbed::{ports, requests};
 use tonic::transport::Channel;
 
 use super::{CALL, Connection};
+use crate::zones::Setting;
 
 /// The first line of `etcd --version`.
 pub(super) fn version() -> Result<String> {
     let text = output_of(Command::new("etcd").arg("--version"));
     let text = text.context("etcd is needed: `scripts/setup.sh bench` installs it")?;
     Ok(text.lines().next().unwrap_or_default().to_owned())
+}
+
+/// etcd in a setting.
+pub(super) struct Program {
+    path: PathBuf,
+    _folder: tempfile::TempDir,
+}
+
+impl Program {
+    pub(super) fn find(setting: Setting) -> Result<Program> {
+        let (folder, paths) = (tempfile::tempdir()?, std::env::var_os("PATH").unwrap_or_default());
+        let real = std::env::split_paths(&paths).map(|it| it.join("etcd")).find(|it| it.is_file());
+        let path = setting.replica(&real.context("etcd is not in PATH")?, folder.path())?;
+        Ok(Program { path, _folder: folder })
+    }
 }
 
 /// A running cluster. Dropping it ends its processes and removes its folder.
@@ -31,14 +48,14 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    pub(super) fn start() -> Result<Etcd> {
+    pub(super) fn start(program: &Program) -> Result<Etcd> {
         let folder = tempfile::Builder::new().prefix("quorate-etcd-").tempdir()?;
         let url = || anyhow::Ok(format!("http://{}", ports::reserve()?));
         let peers = [("a", url()?), ("b", url()?), ("c", url()?)];
         let all = peers.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
         let mut members = Vec::new();
         for (name, peer) in peers {
-            let (client, mut etcd) = (url()?, Command::new("etcd"));
+            let (client, mut etcd) = (url()?, Command::new(&program.path));
             etcd.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
             etcd.current_dir(&folder).args(["--name", name, "--initial-cluster", &all]);
             etcd.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);

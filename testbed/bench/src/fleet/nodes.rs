@@ -15,7 +15,7 @@ use quorate_agent::agent::Agent;
 use quorate_agent::health::Part;
 use quorate_agent::reconcile::Reconciler;
 use quorate_agent::settings::{Cli, Command, Run};
-use quorate_agent::{reconcile_loop, run};
+use quorate_agent::{reconcile_loop, relay, run};
 use quorate_netconf::cni::{Env, Verb};
 use quorate_netconf::config::Network;
 use quorate_shim::clock::Instant;
@@ -52,6 +52,14 @@ pub(super) struct Node {
 }
 
 impl Nodes {
+    /// Lets the plugins call through their agents from now on.
+    pub(super) fn with_relays(self) -> Nodes {
+        for Node { agent, .. } in &self.all {
+            tokio::spawn(relay::run(agent.clone(), self.stop.subscribe()));
+        }
+        self
+    }
+
     /// Starts the agents one after the other, evenly `over` that time.
     pub(super) async fn start(cluster: &Cluster, count: usize, over: Duration) -> Result<Nodes> {
         let folder = tempfile::Builder::new().prefix("quorate-fleet-").tempdir_in(MEMORY)?;

@@ -44,6 +44,8 @@ pub(super) enum Kind {
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Phase {
     pub(super) kind: Kind,
+    /// The replicas were those of `--before`.
+    pub(super) is_before: bool,
     pub(super) nodes: usize,
     pub(super) seconds: f64,
     /// The first one led at the end.
@@ -61,11 +63,17 @@ pub(super) struct Phase {
 /// The head of the table.
 pub(super) const HEAD: &str = "
                                       % of a core           peak MB                                             ms for an ADD
-nodes phase                s leader     followers leader  followers  elections calls/s    ADDs failed     p50     p99 slowest";
+nodes phase                s leader     followers leader  followers  elections calls/s    ADDs failed     p50     p99 slowest  of leader";
 
 impl Phase {
     fn percent(&self, used: &Used) -> f64 {
         100.0 * used.processor_s / self.seconds
+    }
+
+    /// The leader's processor time.
+    fn ms_for_an_add(&self) -> f64 {
+        1e3 * self.replicas.first().map_or(0.0, |leader| leader.processor_s)
+            / self.adds.count as f64
     }
 
     pub(super) fn line(&self) -> String {
@@ -78,6 +86,10 @@ impl Phase {
         let Summary { count, p50_ms, p99_ms, max_ms } = self.adds;
         if count > 0 {
             line += &format!("{count:>8}{failed_adds:>7}{p50_ms:>8.1}{p99_ms:>8.1}{max_ms:>8.0}");
+            line += &format!("{:>11.2}", self.ms_for_an_add());
+        }
+        if self.is_before {
+            line += "  (the other build)";
         }
         line.extend(self.first_failure.iter().map(|failure| format!("\nFAULT: {failure}")));
         line
@@ -99,8 +111,18 @@ impl Phase {
                 goal("an idle replica, bytes written", most(&|used| used.written_bytes), 0.0),
             ],
             Kind::SingleAdds => {
-                let each = 1e3 * leader.processor_s / self.adds.count as f64;
-                vec![goal("the leader's processor time for a single ADD, ms", each, 0.6)]
+                vec![goal(
+                    "the leader's processor time for a single ADD, ms",
+                    self.ms_for_an_add(),
+                    0.6,
+                )]
+            }
+            Kind::ColdStart => {
+                vec![sized(
+                    "the leader's processor time for an ADD under load, ms",
+                    self.ms_for_an_add(),
+                    0.25,
+                )]
             }
             Kind::AtRest => {
                 vec![sized("the leader at rest, % of a core", self.percent(&leader), 10.0)]
@@ -129,7 +151,6 @@ impl Phase {
             }
             Kind::Overload
             | Kind::Enrolment
-            | Kind::ColdStart
             | Kind::AllChanged
             | Kind::RollingRestart
             | Kind::Recovery => Vec::new(),
@@ -147,7 +168,12 @@ pub(crate) struct Report {
 
 impl Report {
     pub(super) fn new(phases: Vec<Phase>, rails: Rails) -> Report {
-        let goals = phases.iter().flat_map(Phase::goals).chain(rails.goals()).collect();
+        let goals = phases
+            .iter()
+            .filter(|it| !it.is_before)
+            .flat_map(Phase::goals)
+            .chain(rails.goals())
+            .collect();
         Report { phases, rails, goals }
     }
 
