@@ -72,6 +72,7 @@ Example:
 const UNINSTALL_EXAMPLE: &str = "\
 Example:
   kubectl drain worker-7 --ignore-daemonsets
+  systemctl stop quorate-agent
   quorate-agent uninstall";
 
 const STATUS_EXAMPLE: &str = "\

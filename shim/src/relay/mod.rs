@@ -99,6 +99,7 @@ impl Relay {
         direct: impl FnOnce(Q, Duration) -> F,
     ) -> Result<Q::Response, CallError> {
         if budget < LEAST_BUDGET {
+            tracing::debug!(?budget, "calling without the agent, because the time limit is short");
             return direct(request, budget).await;
         }
         let deadline = Instant::now() + budget;
