@@ -89,11 +89,12 @@ pub async fn serve(agent: &Agent, mut socket: impl Socket) {
 
 async fn pass_on(agent: &Agent, socket: &mut impl Socket) -> io::Result<()> {
     let node = NodeFile::read(agent.node_file()).map_err(io::Error::other)?;
+    // After the greeting, a failure here would leave the plugin in doubt whether the call was sent.
+    let client = agent.connection.client(&node).map_err(io::Error::other)?;
     // If this agent hangs from here on, the call loses that time, and is not sent after the plugin has given up.
     let greeted = Instant::now();
     socket.write_u128(wire::greeting(&node)).await?;
     let call: Call = in_time(wire::receive(socket)).await?;
-    let client = agent.connection.client(&node).map_err(io::Error::other)?;
     let budget = Duration::from_micros(call.budget_us).saturating_sub(greeted.elapsed());
     if budget.is_zero() {
         return Err(io::ErrorKind::TimedOut.into());

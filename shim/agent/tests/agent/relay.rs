@@ -1,6 +1,6 @@
 //! The agent's end of the relay. `testbed/tests/system/plugin/relay.rs` has it between the real plugin and real replicas.
 
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use quorate_shim::node::NodeFile;
 use quorate_shim::relay::SOCKET;
 use quorate_shim::relay::wire::{self, Answer, Request};
 use rustix::process::Signal;
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::sync::Notify;
@@ -158,6 +159,25 @@ async fn a_busy_agent_greets_no_further_plugin() {
     let failed = "relayed_calls_total{outcome=\"failed\"}";
     wait_for("the end of the calls", || site.agent.metric(failed) == 128.0);
     assert!(site.is_decided("").await);
+}
+
+/// The plugin then knows that its call was not sent.
+#[test]
+fn an_agent_that_cannot_use_its_certificate_does_not_greet() {
+    let site = Site::start(Node::new());
+    site.wait_for_state("relay: ok");
+    let path = site.node.path("node.json");
+    let mut file: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    let damaged = "-----BEGIN CERTIFICATE-----";
+    file["tls"] = json!({"ca": damaged, "certificate": damaged, "key": damaged});
+    file["insecure"] = false.into();
+    // The agent repairs its node file from time to time.
+    wait_for("a connection without a greeting", || {
+        std::fs::write(&path, file.to_string()).unwrap();
+        NodeFile::read(&path).unwrap();
+        let socket = std::os::unix::net::UnixStream::connect(site.node.dir().path().join(SOCKET));
+        socket.unwrap().read(&mut [0]).unwrap() == 0
+    });
 }
 
 #[tokio::test]
