@@ -87,7 +87,7 @@ pub struct TlsIncoming<S>(mpsc::Receiver<S>);
 
 impl TlsIncoming<Connection> {
     /// Starts to accept connections with a client certificate, and those of nodes that enrol. The future of
-    /// `revoked` is ready once that certificate is revoked.
+    /// `revoked` is ready once a connection with that certificate must end.
     pub fn grpc<F: Future<Output = ()> + Send + 'static>(
         listener: TcpListener,
         server: Server,

@@ -148,7 +148,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     let mut servers = JoinSet::new();
     servers.spawn(record_denials(replica.clone(), edge.access.clone()).map(Ok));
     if let Some(secured) = &secured {
-        servers.spawn(secured.validity.clone().follow().map(Ok));
+        servers.spawn(secured.validity.clone().follow(secured.server.clone()).map(Ok));
     }
     if let Some(authority) = node_authority {
         servers.spawn(authority.follow().map(Ok));

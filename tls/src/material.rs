@@ -1,6 +1,7 @@
 //! Certificate, key and CA, parsed and checked against each other, with the settings for
 //! connections.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
 use rustls::client::Resumption;
@@ -154,6 +155,12 @@ impl Material {
             return Err(Error::NotOnlyForNodes { file, ca: self.ca_file.clone() });
         }
         Ok(roots)
+    }
+
+    /// The keys of the CAs that are trusted for all roles, and of those for nodes.
+    pub(crate) fn authorities(&self, nodes: &NodeRoots) -> BTreeSet<Fingerprint> {
+        let key = |root: &TrustAnchor<'_>| Fingerprint::of(&root.subject_public_key_info);
+        self.roots.iter().chain(nodes.get().iter()).map(key).collect()
     }
 
     /// Whether this side shows a certificate.

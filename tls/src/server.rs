@@ -1,5 +1,6 @@
 //! The server side of TLS connections.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -79,6 +80,11 @@ impl Server {
     /// The last second at which one of the trusted CAs is valid, if that is known.
     pub fn authority_expires(&self) -> Option<Moment> {
         self.files.current().authority_expires
+    }
+
+    /// A fingerprint for each CA that is trusted now, including those for nodes.
+    pub fn authorities(&self) -> BTreeSet<Fingerprint> {
+        self.files.current().authorities(&self.files.nodes)
     }
 
     /// A client for connections to other replicas, with the same files.

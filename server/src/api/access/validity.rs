@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use quorate_state::access::{AccessRefusal, CertificateId, Standing};
 use quorate_state::types::{NodeKey, Revision};
-use quorate_tls::{Credential, Moment, Role};
+use quorate_tls::{Credential, Moment, Role, Server};
 use tokio::sync::watch;
 
 use crate::raft::replica::Replica;
 
-/// How soon open connections notice a revocation.
+/// How soon open connections notice a revocation, or that a CA is no longer trusted.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Why a certificate no longer counts.
@@ -64,8 +64,15 @@ impl Invalid {
 pub struct Validity {
     pub(super) replica: Replica,
     pub(super) refused: BTreeSet<String>,
-    /// The revision of the newest revocation.
-    newest: watch::Sender<Option<Revision>>,
+    changes: watch::Sender<Changes>,
+}
+
+/// The changes that can end an open connection.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Changes {
+    newest_revocation: Option<Revision>,
+    /// How often a CA was removed.
+    removals: u64,
 }
 
 impl fmt::Debug for Validity {
@@ -78,25 +85,36 @@ impl Validity {
     /// `refused` is the setting `--refuse`.
     pub fn new(replica: Replica, refused: &[String]) -> Validity {
         let refused = refused.iter().filter(|subject| !subject.is_empty()).cloned().collect();
-        Validity { replica, refused, newest: watch::Sender::default() }
+        Validity { replica, refused, changes: watch::Sender::default() }
     }
 
-    /// Wakes the open connections after each revocation, so that they need no timers. Never ends.
-    pub async fn follow(self: Arc<Self>) {
+    /// Wakes the open connections after each revocation and each removal of a CA, so that they need no timers. Never ends.
+    pub async fn follow(self: Arc<Self>, server: Server) {
+        let (mut trusted, mut removals) = (server.authorities(), 0);
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            let now = self
+            let trusted_before = std::mem::replace(&mut trusted, server.authorities());
+            removals += u64::from(!trusted_before.is_subset(&trusted));
+            let newest_revocation = self
                 .replica
                 .machine
                 .read(|state| state.revocations().values().map(|one| one.revision).max());
-            self.newest.send_if_modified(|before| std::mem::replace(before, now) != now);
+            let now = Changes { newest_revocation, removals };
+            self.changes.send_if_modified(|before| std::mem::replace(before, now) != now);
         }
     }
 
-    /// Returns once the certificate is revoked.
+    /// Returns once a connection with this certificate must end: when the certificate is revoked, and for a node also when a
+    /// CA is removed. An agent keeps its connection for the ADDs of its node, and only a new handshake checks the CA.
     pub(crate) async fn revoked(self: Arc<Self>, credential: Arc<Credential>) {
-        let mut newest = self.newest.subscribe();
-        while self.check_revocation(&credential).is_ok() && newest.changed().await.is_ok() {}
+        let mut changes = self.changes.subscribe();
+        let removals = changes.borrow().removals;
+        let is_node = credential.identity.role() == Role::Node;
+        while self.check_revocation(&credential).is_ok() && changes.changed().await.is_ok() {
+            if is_node && changes.borrow().removals != removals {
+                return;
+            }
+        }
     }
 
     pub(super) fn check_revocation(&self, credential: &Credential) -> Result<(), Invalid> {

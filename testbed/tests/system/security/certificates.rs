@@ -101,7 +101,7 @@ async fn a_client_that_is_no_longer_trusted_is_disconnected() -> Result<()> {
     let arguments = ["--tls-connection-age-s", "1"].map(str::to_owned).to_vec();
     let cluster = Cluster::start(Config { tls: true, arguments, ..Config::default() }).await?;
     let new = Authority::new();
-    let mut files = new.issue("quorate://node/*", "node")?;
+    let mut files = new.issue("quorate://admin/otto", "admin")?;
     let shared = cluster.replica_files(0)?.ca;
     let own = cluster.authority()?.pem.as_str();
     replace(&shared, &[own, &new.pem].concat())?;
@@ -132,6 +132,20 @@ async fn a_client_that_is_no_longer_trusted_is_disconnected() -> Result<()> {
     cluster.client().ping(v1::PingRequest::default(), BUDGET).await?;
     cluster.agreement().await?;
     Ok(())
+}
+
+/// Its agent keeps a connection, and the ADDs of the node use it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_is_disconnected_as_soon_as_its_ca_is_removed() -> Result<()> {
+    let (cluster, new) = (secure(1, true).await?, Authority::new());
+    let (shared, own) = (cluster.replica_files(0)?.ca, cluster.authority()?.pem.as_str());
+    replace(&shared, &[own, &new.pem].concat())?;
+    let files = Files { ca: shared.clone(), ..new.issue("quorate://node/*", "node")? };
+    let client = connect(cluster.endpoints(), &files)?;
+    let ping = async || client.ping(v1::PingRequest::default(), BUDGET).await.map(drop);
+    until("the new CA to be trusted", PATIENCE, ping).await?;
+    replace(&shared, own)?;
+    until_true("the connection to end", async || Ok(ping().await.is_err())).await
 }
 
 /// Starts a replica that has to refuse its settings, and returns the end of its log.

@@ -166,9 +166,12 @@ async fn the_authority_for_nodes_is_replaced_while_the_replicas_run() -> Result<
     })?;
     until_true("the renewal to be due", async || Ok(due_in_h(&old).await? == 0)).await?;
     let new = node.renew(&old).await?;
+    // An agent keeps its connection, and the ADDs of its node use it.
+    let open = node.client(&old)?;
+    open.ping(v1::PingRequest::default(), PATIENCE).await?;
     files.replace(&next.own())?;
     until("the old one to end", PATIENCE, async || {
-        refused(node.ping(&old).await, "does not trust")
+        refused(open.ping(v1::PingRequest::default(), PATIENCE).await, "does not trust")
     })
     .await?;
     node.ping(&new).await
