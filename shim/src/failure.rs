@@ -1,7 +1,7 @@
 //! Turns errors of the cluster and of the node into CNI errors.
 //!
 //! A message reads `REASON pool NAME: remedy (details)`. Pod events may be cut, so the first 120 characters hold the
-//! reason, the pool and the remedy.
+//! reason, the pool and the remedy. An event also shows the error's field `details`, which must not repeat the message.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use quorate_client::error::name;
 use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::error::cut;
 use quorate_proto::limits::MAX_REMEDY_CHARS;
-use quorate_proto::reason::{CAUSE, NO_POOL_FITS, Reason};
+use quorate_proto::reason::{CAUSE, Effect, NO_POOL_FITS, Reason};
 
 use crate::breaker::ADD_BUDGET;
 
@@ -85,13 +85,39 @@ fn failure(error: &CallError, subject: &str, cut_short: Option<&str>) -> Failure
         None => details,
     };
     let msg = message(&format!("{reason}{subject}"), remedy, &details);
-    let mut all = error.to_string();
-    // An event has both texts, and must give its long advice only once.
-    if error.reason == Some(Reason::PoolExhausted) {
-        all.drain(..error.message.len() + 1);
-        all = all.replacen(Reason::PoolExhausted.as_str(), reason, 1);
-    }
-    Failure::new(code(error), msg).because(reason).with_details(all)
+    let rest = particulars(error, remedy).map(|text| format!("{text} ")).unwrap_or_default();
+    Failure::new(code(error), msg).because(reason).with_details(rest + &origin(error))
+}
+
+/// The part of the service's message that the plugin's own message lacks.
+fn particulars<'a>(error: &'a CallError, remedy: &str) -> Option<&'a str> {
+    let text = match error.reason? {
+        // The message has the counts, then the remedy, then names and commands. Older replicas have another text.
+        Reason::PoolExhausted if !is_unfit(error) => match error.message.split_once(remedy) {
+            Some((_, rest)) if !remedy.is_empty() => rest.trim_start_matches(['.', ' ']),
+            _ => {
+                error.message.split_once("; ").map_or(error.message.as_str(), |(_, advice)| advice)
+            }
+        },
+        // These messages name the replica, or what it waits for.
+        Reason::NoLeader | Reason::NoMajority | Reason::DiskFull | Reason::StorageFailed => {
+            &error.message
+        }
+        _ => "",
+    };
+    Some(text).filter(|text| !text.is_empty())
+}
+
+/// Which replica the error is from, and whether the call may have had an effect.
+fn origin(error: &CallError) -> String {
+    let attempts =
+        if error.attempts > 1 { format!(", {} attempts", error.attempts) } else { String::new() };
+    let effect = match error.effect {
+        Effect::Refused => "",
+        Effect::NotProposed => "; nothing was changed",
+        Effect::Unknown => "; it may or may not have taken effect",
+    };
+    format!("(from {}{attempts}{effect})", error.endpoint)
 }
 
 fn subject(error: &CallError, pools: &str) -> String {
@@ -181,29 +207,48 @@ fn details(error: &CallError) -> String {
     match reason {
         _ if is_unfit(error) => error.message.clone(),
         Reason::PoolExhausted => {
-            let counts = [of("allocated"), of("capacity"), of("cooling")];
-            let [allocated, capacity, cooling] = counts;
-            format!("{allocated}/{capacity} used, {cooling} cooling: {}", error.message)
+            format!("{}/{} used, {} cooling", of("allocated"), of("capacity"), of("cooling"))
         }
         Reason::AddressTaken | Reason::GatewayInUse => {
             format!("{} is held by {}", of("address"), cut(of("holder")))
         }
-        Reason::AddressIsGateway => format!("{} is a gateway", of("address")),
+        Reason::AddressIsGateway => format!(
+            "{} is a gateway or next hop. If the pod is the router, run `quoratectl pool update --allocate-gateway`",
+            of("address")
+        ),
         Reason::AddressOutsidePools => match error.metadata.get("ranges") {
             Some(ranges) if !ranges.is_empty() => format!("{} is not in {ranges}", of("address")),
             Some(_none) => format!("{} is one too many", of("address")),
-None => format!("{} is not", of("address")),
+            None => format!("{} is not", of("address")),
         },
         Reason::InvalidArgument => format!("{} {:?}: {}", of("field"), of("value"), error.message),
         Reason::Superseded => cut(of("container_id")),
-Reason::PoolNotFound => "if it has a Pool object, `kubectl describe pool` says why that is not ready; otherwise \
-                                 run `quoratectl pool create`".to_owned(),
-Reason::Fenced | Reason::NodeRetired
+        Reason::PoolNotFound => format!(
+            "it is not in space {}. If it has a Pool object, `kubectl describe pool` says why that is not ready",
+            cut(of("space"))
+        ),
+        Reason::NodeRetired => {
+            format!(
+                "{}, machine id {:?}; only if no other machine has its name",
+                of("node"),
+                of("machine_id")
+            )
+        }
+        Reason::WrongIncarnation => format!(
+            "the cluster was recovered or initialized again, as {}; check that the agent runs",
+            cut(of("expected"))
+        ),
+        // The rest of the message is the remedy.
+        Reason::VersionUnsupported => {
+            error.message.split(". ").next().unwrap_or_default().to_owned()
+        }
+        Reason::Fenced
         | Reason::Recovering
-        | Reason::WrongIncarnation
         | Reason::NoLeader
         | Reason::NoMajority
         | Reason::Overloaded
+        | Reason::DeadlineBeforeProposal
+        | Reason::ShuttingDown
         | Reason::DiskFull
         | Reason::StorageFailed => String::new(),
         Reason::NotInitialized => "the replicas are empty".to_owned(),
@@ -219,9 +264,6 @@ Reason::Fenced | Reason::NodeRetired
         | Reason::MembersChanging
         | Reason::AlreadyInitialized
         | Reason::NodesSilent
-        | Reason::VersionUnsupported
-        | Reason::DeadlineBeforeProposal
-        | Reason::ShuttingDown
         | Reason::WrongReplica
         | Reason::PermissionDenied => error.message.clone(),
     }
@@ -286,8 +328,7 @@ mod tests {
     use std::collections::BTreeMap;
     use std::time::Duration;
 
-    use super::{CallError, Code, Reason, of_add, of_call, of_node, remedy};
-    use quorate_proto::reason::Effect;
+    use super::{CallError, Code, Effect, Reason, of_add, of_call, of_node, remedy};
 
     /// Characters that surely reach a pod event.
     const SHOWN: usize = 120;
@@ -327,16 +368,43 @@ mod tests {
             assert!(shown_of_add.contains(remedy(&error)), "{reason}: {shown_of_add}");
             assert!(shown(&of_call(&error).msg).contains(remedy(&error)), "{reason}");
             assert_eq!(failure.reason, reason);
-            assert!(format!("{} {}", failure.msg, failure.details).contains(&error.message));
         }
     }
 
     #[test]
-    fn the_advice_for_a_full_pool_is_given_once() {
+    fn an_event_has_the_message_of_the_service_at_most_once() {
+        let of_reasons = Reason::ALL.iter().map(|reason| longest(Some(*reason), tonic::Code::Ok));
+        for mut error in of_reasons.chain([longest(None, tonic::Code::Unauthenticated)]) {
+            error.message = "its certificate expired".to_owned();
+            let failure = of_add(&error, "p", None);
+            let event = format!("{}; {}", failure.msg, failure.details);
+            assert!(event.matches(&error.message).count() <= 1, "{event}");
+            assert_eq!(event.matches(failure.reason).count(), 1, "{event}");
+        }
+    }
+
+    #[test]
+    fn the_event_of_a_full_pool_says_each_thing_once() {
         let mut error = longest(Some(Reason::PoolExhausted), tonic::Code::ResourceExhausted);
-        error.message = "retire the node if it is dead".to_owned();
-        let failure = of_add(&error, "p", None);
-        assert_eq!(format!("{}; {}", failure.msg, failure.details).matches("retire").count(), 1);
+        let facts = [
+            ("pools", "p"),
+            ("allocated", "61"),
+            ("capacity", "61"),
+            ("cooling", "0"),
+            ("remedy", "widen it"),
+        ];
+        error.metadata = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        error.endpoint = "q0".to_owned();
+        for (advice, details) in [
+            ("widen it. Run this", "Run this (from q0)"),
+            ("widen it", "(from q0)"),
+            ("the text of an older replica", "the text of an older replica (from q0)"),
+        ] {
+            error.message = format!("no free address in p: 61 of 61 in use; {advice}");
+            let failure = of_add(&error, "p", None);
+            assert_eq!(failure.msg, "POOL_EXHAUSTED pool p: widen it (61/61 used, 0 cooling)");
+            assert_eq!(failure.details, details);
+        }
     }
 
     #[test]
@@ -365,7 +433,7 @@ mod tests {
         ]);
         assert_eq!(
             of_add(&error, "other", None).msg,
-            format!("POOL_EXHAUSTED pool 10.0.0.0/24: 253/253 used, ? cooling: {}", error.message)
+            "POOL_EXHAUSTED pool 10.0.0.0/24: 253/253 used, ? cooling"
         );
         error.reason = Some(Reason::PoolInUse);
         error.metadata.insert("space".to_owned(), "own::10.0.0.0/24".to_owned());

@@ -1057,8 +1057,7 @@ rows:
       - run: ADD b
         ipam: {enable_overlapping_ranges: true}
         code: 7
-        msg: [POOL_IN_USE pool 192.168.35.0/24, drain it, set enable_overlapping_ranges alike]
-        details: ["own:{row}:192.168.35.0/24", has 1 address in use]
+        msg: [POOL_IN_USE pool 192.168.35.0/24, drain it, set enable_overlapping_ranges alike, "1 in use in space own:"]
         held: []
       - {run: STATUS, config: {cniVersion: 1.1.0}, ipam: {enable_overlapping_ranges: true, statusOnExhaustion: true}, code: 50, msg: [192.168.35.0/24]}
       - {run: ADD a, ipam: {enable_overlapping_ranges: true}, ips: [192.168.35.1/24], held: []}

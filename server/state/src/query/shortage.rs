@@ -96,115 +96,81 @@ impl Shortage {
             Shortage::Machine { .. } => {
                 "an old machine of this node has some: `quoratectl node show`"
             }
-            Shortage::Bounds(_) => "widen the pool with `quoratectl pool update`",
-            Shortage::Network(..) => "release addresses, or add a second pool",
+            Shortage::Bounds(_) => "widen the pool, which uses only a part of its network",
+            // A pool that is named after its network cannot get another one.
+            Shortage::Network(pool, cidr) if pool.name == cidr.to_string() => {
+                "release addresses, or add a second pool"
+            }
+            Shortage::Network(..) => "widen or move the pool, or add a second pool",
             Shortage::Range => "widen the range, or release addresses",
         }
     }
 }
 
+/// The remedy, and then what it has no room for. The plugin prints the two parts in different places, so the second must not
+/// repeat the first.
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Shortage::CoolingDown => f.write_str(
-                "released addresses become free within 5 s, and the next attempt gets one",
+        f.write_str(self.remedy())?;
+        self.particulars().map_or(Ok(()), |text| write!(f, ". {text}"))
+    }
+}
+
+impl Shortage {
+    /// The names and whole commands that go with the remedy.
+    fn particulars(&self) -> Option<String> {
+        Some(match self {
+            Shortage::CoolingDown | Shortage::Moved(_) | Shortage::Range => return None,
+            Shortage::Disabled(pool) => format!(
+                "If you are draining {pool}, add another pool to the network's configuration instead"
             ),
-            Shortage::Disabled(pool) => write!(
-                f,
-                "pool {pool} is disabled: add another pool to the network's configuration, or run `quoratectl pool \
-                 enable {}{}`",
-                pool.name,
-                option_of_space(&pool.space)
-            ),
-            Shortage::Moved(pool) => write!(
-                f,
-                "pool {pool} has moved, and assigns no address of its old network: ask for one of the new network"
-            ),
-            Shortage::Handover { cidr, importing: true } => write!(
-                f,
-                "the handover of {cidr} assigns no address until its import is complete: if `quoratectl import` or \
+            Shortage::Handover { cidr, importing: true } => format!(
+                "No address of {cidr} is assigned until its import is complete. If `quoratectl import` or \
                  `quoratectl takeover` was interrupted, run it again"
             ),
-            Shortage::Handover { cidr, importing: false } => write!(
-                f,
-                "the handover of {cidr} leaves the other addresses to another plugin: finish it with `quoratectl \
-                 takeover`, and add --back if it is a way back"
+            Shortage::Handover { cidr, importing: false } => format!(
+                "Another plugin has the other addresses of {cidr} until you finish `quoratectl takeover`, with --back \
+                 if it is a way back"
             ),
-            Shortage::Returned(cidr) => write!(
-                f,
-                "{cidr} was given back to whereabouts: use that plugin, or move the network with `quoratectl takeover`. \
-                 If whereabouts has no pods there, run `quoratectl takeover --abandon {cidr}`"
-            ),
-            Shortage::Closed(pool) => write!(
-                f,
-                "pool {pool} has limits, and keeps its addresses from other pools and ranges: name it in the \
-                 network's configuration, or use another range"
-            ),
-            Shortage::Subnet(parent) => write!(
-                f,
-                "this node has one subnet of pool {parent}, and that is full: run the pod on another node, or add \
-                 another pool to the network's configuration"
-            ),
-            Shortage::Reserved { space, first, last, note } => {
-                reserved(f, space, (*first, *last), note)
+            Shortage::Returned(cidr) => {
+                format!("If whereabouts has no pods there, add --abandon {cidr} to that command")
             }
-            Shortage::Node { node, held, otherwise } => {
-                write!(
-                    f,
-                    "node {node} has {held} of them and does not call: if it is dead, `quoratectl node retire {node}` \
-                     releases them; if it is alive, {otherwise}"
+            Shortage::Closed(pool) => format!("That pool is {pool}. Or use another range"),
+            Shortage::Subnet(parent) => {
+                format!("Or add another pool beside {parent} to the network's configuration")
+            }
+            Shortage::Reserved { space, first, last, note } => {
+                let range =
+                    if first == last { first.to_string() } else { format!("{first}-{last}") };
+                let note = if note.is_empty() { String::new() } else { format!(" ({note})") };
+                let space = option_of_space(space);
+                format!(
+                    "`quoratectl reservation delete {range}{space}` ends the largest reservation{note}"
                 )
             }
-            Shortage::Machine { node, machine_id, held } => write!(
-                f,
-                "another machine of node {node} has {held} of them: if that machine is gone with all its containers, \
-                 `quoratectl node retire {node} --machine-id {machine_id}` releases them"
+            Shortage::Node { node, held, otherwise } => format!(
+                "If that node is dead, `quoratectl node retire {node}` releases the {held} that it has. If it is alive: \
+                 {otherwise}"
             ),
-            Shortage::Bounds(pool) => write!(
-                f,
-                "pool {pool} uses only a part of its network: `quoratectl pool update {}{} --first '' --last '' \
-                 --exclude ''` makes it use all of it",
+            Shortage::Machine { node, machine_id, held } => format!(
+                "If that machine is gone with all its containers, `quoratectl node retire {node} --machine-id \
+                 {machine_id}` releases the {held} that it has"
+            ),
+            Shortage::Bounds(pool) => format!(
+                "`quoratectl pool update {}{} --first '' --last '' --exclude ''` makes it use all of it",
                 pool.name,
                 option_of_space(&pool.space)
             ),
-            Shortage::Network(pool, cidr) => full_network(f, pool, *cidr),
-            Shortage::Range => {
-                f.write_str("widen the range in the network's configuration, or release addresses")
+            Shortage::Network(pool, cidr) => {
+                let wider = cidr.supernet().filter(|_| pool.name != cidr.to_string())?;
+                let space = option_of_space(&pool.space);
+                format!(
+                    "If all of {wider} is yours, run `quoratectl pool update {}{space} --cidr {wider}`",
+                    pool.name
+                )
             }
-        }
+        })
     }
-}
-
-fn reserved(
-    f: &mut fmt::Formatter<'_>,
-    space: &str,
-    (first, last): (IpAddr, IpAddr),
-    note: &str,
-) -> fmt::Result {
-    let range = if first == last { first.to_string() } else { format!("{first}-{last}") };
-    write!(f, "reservation {range} keeps free addresses for others")?;
-    if !note.is_empty() {
-        write!(f, " ({note})")?;
-    }
-    let space = option_of_space(space);
-    write!(f, ": `quoratectl reservation delete {range}{space}` makes them available")
-}
-
-fn full_network(f: &mut fmt::Formatter<'_>, pool: &PoolKey, cidr: IpNet) -> fmt::Result {
-    write!(
-        f,
-        "network {cidr} of pool {pool} is full: release addresses, {}or create a second pool and add it to the \
-         network's configuration: \"pools\": [[\"{}\", \"SECOND\"]]",
-        match cidr.supernet().filter(|_| pool.name != cidr.to_string()) {
-            Some(wider) => format!(
-                "widen it with `quoratectl pool update {}{} --cidr {wider}` if those addresses are yours, ",
-                pool.name,
-                option_of_space(&pool.space)
-            ),
-            None => String::new(),
-        },
-        pool.name
-    )
 }
 
 /// The option that a command needs for a pool outside the default space.
