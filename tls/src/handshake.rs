@@ -65,8 +65,8 @@ pub enum HandshakeError {
 pub enum CertificateAlert {
     /// Expired, or not valid yet.
     #[error(
-        "by its clock, the certificate has expired or is not valid yet; issue a new one if `quoratectl certs show` says \
-         that it has expired, and otherwise compare the clocks"
+        "by its clock, the certificate has expired or is not valid yet; if `quoratectl certs show` says that it has \
+         expired, run `quoratectl certs renew`, and otherwise compare the clocks"
     )]
     Expired,
     /// Signed by an unknown CA.

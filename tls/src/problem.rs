@@ -22,7 +22,10 @@ pub enum Usage {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// It has expired.
-    #[error("expired at {since} (it is {} now): issue a new one", Moment::now())]
+    #[error(
+        "expired at {since} (it is {} now): renew it with `quoratectl certs renew`, or on an enrolled node by starting its agent",
+        Moment::now()
+    )]
     Expired {
         /// The last second at which it was valid.
         since: Moment,

@@ -11,7 +11,7 @@ use crate::settings::{SettingsBackup, SettingsSecrets};
 use crate::{Kubernetes, MARKER_NAMESPACE};
 
 /// Quorate in the Kubernetes cluster of the kubeconfig.
-pub struct Installation(Kubernetes);
+pub struct Installation(pub(crate) Kubernetes);
 
 impl Installation {
     /// `None` unless the replicas are reached through Kubernetes. With `--endpoints`, the kubeconfig may be that of another cluster.

@@ -5,6 +5,7 @@
 //! `secrets` reads and writes certificates, `marker` remembers whether Quorate was installed before, `error` has the
 //! error messages. [`registration`] reads the keys of its tokens. [`hook`] has the jobs of the Helm chart, and
 //! [`controller`] its controller. [`settings`] keeps a backup in Secrets, and [`installation`] finds what a recovery needs.
+//! [`renewal`] renews the certificates in the Secrets for `quoratectl certs renew`.
 
 pub mod controller;
 mod error;
@@ -17,6 +18,7 @@ mod marker;
 mod old_certificates;
 mod proxy;
 pub mod registration;
+pub mod renewal;
 mod secrets;
 pub mod settings;
 

@@ -36,6 +36,13 @@ impl SecretFiles {
         text.trim_start_matches('\u{feff}')
     }
 
+    /// The `STEM` of each file `STEM.crt` that has a key beside it.
+    pub(crate) fn stems(&self) -> Vec<String> {
+        let files = self.secret.data.iter().flat_map(|data| data.keys());
+        let stems = files.filter_map(|file| file.strip_suffix(".crt"));
+        stems.filter(|stem| !self.get(&key_file(stem)).is_empty()).map(str::to_owned).collect()
+    }
+
     pub(crate) fn set(&mut self, file: &str, text: &str) {
         self.changed |= self.get(file) != text;
         self.secret.data.get_or_insert_default().insert(file.to_owned(), ByteString(text.into()));

@@ -412,7 +412,7 @@ async fn an_authority_without_its_key_or_time_can_be_used_again() {
     let crt = format!("{dir}/admin.crt");
     write_expired(&crt, rcgen::IsCa::NoCa);
     let ended = certs(&["show", &crt]).await;
-    assert!(ended.stderr.contains("`quoratectl certs issue --force`"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("`quoratectl certs renew`"), "{}", ended.stderr);
     assert_eq!(certs(&issue).await.code, 0);
     assert_eq!(certs(&["show", &crt]).await.code, 0);
 
@@ -434,4 +434,73 @@ async fn the_variables_that_init_prints_work() {
     let endpoint = format!("quorate-0={address}");
     variables.push(("QUORATE_ENDPOINTS", &endpoint));
     quoratectl_with(&variables, &["pool", "list"]).await.assert_success();
+}
+
+/// What `certs show` says about each file, without what a renewal changes.
+async fn lasting_facts(dir: &str, stems: &[&str]) -> Vec<serde_json::Value> {
+    let files = Vec::from_iter(stems.iter().map(|stem| format!("{dir}/{stem}.crt")));
+    let words = ["show", "-o", "json"].into_iter().chain(files.iter().map(String::as_str));
+    let shown: serde_json::Value =
+        serde_json::from_str(&certs(&Vec::from_iter(words)).await.stdout).unwrap();
+    let days = |it: &serde_json::Value| it["daysLeft"].as_i64().unwrap() / 10;
+    let facts = |it: &serde_json::Value| serde_json::json!([it["identity"], it["dns"], days(it)]);
+    shown["certificates"].as_array().unwrap().iter().map(facts).collect()
+}
+
+#[tokio::test]
+async fn renew_gives_every_holder_a_new_key_and_keeps_the_rest() {
+    let (_parent, dir) = folder();
+    init(&dir, &["--dns", "q.example.org", "--kubernetes", "--with-admin", "--namespace", "ipam"])
+        .await;
+    certs(&["issue", "--dir", &dir, "--role", "viewer", "--name", "tool", "--days", "95"])
+        .await
+        .assert_success();
+    let stems = ["quorate-0", "quorate-2", "node", "admin", "viewer-tool"];
+    let read = |name: &str| std::fs::read_to_string(format!("{dir}/{name}")).unwrap();
+    let (facts, authority) = (lasting_facts(&dir, &stems).await, read("ca.crt"));
+    let keys = stems.map(|stem| read(&format!("{stem}.key")));
+
+    certs(&["renew", "--dir", &dir]).await.assert_exit(0, &["kubectl apply --server-side"]);
+    assert_eq!(lasting_facts(&dir, &stems).await, facts);
+    assert_eq!(read("ca.crt"), authority);
+    for (stem, old) in stems.iter().zip(keys) {
+        assert_ne!(read(&format!("{stem}.key")), old, "{stem}");
+        connect(&dir, stem, "quorate-1").await;
+    }
+    let secrets = read("secrets.yaml");
+    assert!(secrets.contains("namespace: ipam"), "{secrets}");
+    assert!(secrets.contains(read("admin.key").lines().nth(2).unwrap()));
+    let renewed = certs(&["renew", "--dir", &dir, "--days", "3000"]).await.assert_success();
+    assert!(
+        renewed
+            .stdout
+            .lines()
+            .skip(1)
+            .all(|line| line.ends_with(" 2999") || line.ends_with(" 3000"))
+    );
+}
+
+#[tokio::test]
+async fn renew_signs_nothing_for_a_certificate_of_another_authority() {
+    let ((_parent, dir), (_other_parent, other)) = (folder(), folder());
+    init(&dir, &["--replica", "q"]).await;
+    init(&other, &["--replica", "stranger"]).await;
+    let copy =
+        |name: &str| std::fs::copy(format!("{other}/{name}"), format!("{dir}/{name}")).unwrap();
+    for name in ["stranger.crt", "stranger.key"] {
+        copy(name);
+    }
+    let renewed = certs(&["renew", "--dir", &dir])
+        .await
+        .assert_exit(0, &["another authority", "stranger.crt", "copy"]);
+    assert!(!renewed.stdout.contains("stranger"), "{}", renewed.stdout);
+    let stranger = |dir: &str| std::fs::read(format!("{dir}/stranger.crt")).unwrap();
+    assert_eq!(stranger(&dir), stranger(&other));
+
+    std::fs::remove_file(format!("{dir}/ca.key")).unwrap();
+    certs(&["renew", "--dir", &dir]).await.assert_refusal(1, &["ca.key is missing"]);
+    for stem in ["stranger", "node", "admin", "viewer"] {
+        std::fs::remove_file(format!("{other}/{stem}.key")).unwrap();
+    }
+    certs(&["renew", "--dir", &other]).await.assert_refusal(1, &["nothing was renewed"]);
 }

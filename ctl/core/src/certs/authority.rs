@@ -124,6 +124,25 @@ impl Authority {
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
         Ok(Issued { certificate, key: key.serialize_pem() })
     }
+
+    /// Creates the successor of a certificate, with a new key. It has the same holder and host names, and lasts `days` or
+    /// as long as the old one did. Errors call the old one `place`.
+    ///
+    /// Returns `None` unless this authority has signed the old one. Its holder's peers may not trust this authority.
+    pub fn renew(
+        &self,
+        place: &Path,
+        old: &str,
+        days: Option<u32>,
+    ) -> Result<Option<Issued>, Error> {
+        let info = info::parse(place, old)?.swap_remove(0);
+        let Some(holder) = info.identity.as_ref().filter(|_| self.has_signed(old)) else {
+            return Ok(None);
+        };
+        let lasted = info.not_after.unix().saturating_sub(info.not_before.unix()) / DAY_S;
+        let lasted = u32::try_from(lasted).unwrap_or(MAX_DAYS).clamp(1, MAX_DAYS);
+        self.issue(holder, &info.dns, days.unwrap_or(lasted)).map(Some)
+    }
 }
 
 /// Makes a certificate valid for that many days, but not beyond `limit`. Returns when it expires.

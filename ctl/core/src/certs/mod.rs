@@ -19,8 +19,8 @@ pub use names::{
     AUTHORITY, NODE_AUTHORITY, SECRETS, certificate_file, key_file, replica, replicas, stem,
 };
 pub use secrets::{
-    ADMIN_SECRET, BACKUP_SECRET, CONTROLLER_SECRET, ExistingSecrets, NODE_AUTHORITY_SECRET,
-    NODE_SECRET, SERVER_SECRET, existing, manifests,
+    ADMIN_SECRET, AUTHORITY_SECRET, BACKUP_SECRET, CONTROLLER_SECRET, ExistingSecrets,
+    NODE_AUTHORITY_SECRET, NODE_SECRET, SERVER_SECRET, existing, manifests,
 };
 
 /// A result of this module.

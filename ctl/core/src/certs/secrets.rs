@@ -19,6 +19,9 @@ pub const BACKUP_SECRET: &str = "quorate-backup-tls";
 /// Name of the Secret with the certificate of the controller.
 pub const CONTROLLER_SECRET: &str = "quorate-controller-tls";
 
+/// Name of the Secret with the chart's authority. Its `tls.crt` has all trusted authorities, and its `tls.key` the key of the
+/// first one, which signs.
+pub const AUTHORITY_SECRET: &str = "quorate-ca";
 /// Name of the Secret with the authority for nodes. Only replicas mount it.
 pub const NODE_AUTHORITY_SECRET: &str = "quorate-node-ca";
 

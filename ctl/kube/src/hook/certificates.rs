@@ -5,8 +5,8 @@
 
 use clap::{Args, value_parser};
 use quorate_ctl_core::certs::{
-    self, ADMIN_SECRET, Authority, BACKUP_SECRET, CONTROLLER_SECRET, Issued, NODE_AUTHORITY_SECRET,
-    NODE_SECRET, SERVER_SECRET, certificate_file,
+    self, ADMIN_SECRET, AUTHORITY_SECRET, Authority, BACKUP_SECRET, CONTROLLER_SECRET, Issued,
+    NODE_AUTHORITY_SECRET, NODE_SECRET, SERVER_SECRET, certificate_file,
 };
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::output::print_note;
@@ -15,9 +15,6 @@ use quorate_tls::{Identity, Moment, Role};
 use super::Shared;
 use super::error::HookError;
 use crate::{Kubernetes, NAME, SecretFiles};
-
-/// Its `tls.crt` has the trusted authorities, and its `tls.key` the key of the first one, which signs.
-const AUTHORITY_SECRET: &str = "quorate-ca";
 
 /// The certificates that the chart needs.
 #[derive(Debug, Args)]

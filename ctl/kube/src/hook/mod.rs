@@ -34,6 +34,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// Run a job of the Helm chart; Helm does this for you
 #[derive(Debug, Args)]
+#[command(hide = true)]
 pub struct HookArgs {
     /// How long to try again
     #[arg(long, default_value = "20s", value_parser = parse::duration, value_name = "DURATION")]

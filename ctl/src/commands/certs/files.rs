@@ -23,6 +23,25 @@ pub(super) fn write(
     folder.write(&certificate_file(stem), &issued.certificate, replace)
 }
 
+/// The certificates in the folder that have a key beside them and are in the files of their own name.
+pub(super) fn holders(folder: &Folder) -> certs::Result<Vec<(Identity, Issued)>> {
+    let failed = |source| CertsError::Io { what: "list", path: folder.path().to_owned(), source };
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(folder.path()).map_err(failed)? {
+        let path = entry.map_err(failed)?.path();
+        let key = path.with_extension("key");
+        if path.extension().is_none_or(|extension| extension != "crt") || !key.exists() {
+            continue;
+        }
+        let Some(holder) = certs::read(&path)?.swap_remove(0).identity else { continue };
+        if path.file_name().is_some_and(|name| *name == *certificate_file(&certs::stem(&holder))) {
+            found.push((holder, Issued { certificate: text(&path)?, key: text(&key)? }));
+        }
+    }
+    found.sort_by_key(|(holder, _)| certs::stem(holder));
+    Ok(found)
+}
+
 /// Host names for a replica's certificate: its own name and the given ones.
 pub(super) fn dns_of(holder: &Identity, asked: &[String]) -> Vec<String> {
     if holder.role() != Role::Peer {

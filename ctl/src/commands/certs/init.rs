@@ -33,7 +33,7 @@ Clients expect the certificate of a replica at the endpoint of its name. Host na
 the shared node certificate can act for every node. With --enrolment there is none: it creates ca-nodes.crt and ca-nodes.key, with \
 which the replicas give each node its own.
 
-Keep ca.key off the cluster: it signs certificates for any role, and only certs issue needs it. The folder gets \
+Keep ca.key off the cluster: it signs certificates for any role, and only certs issue and certs renew need it. The folder gets \
 mode 0700, each file in it 0600.
 
 Nothing is overwritten without --force, which creates a new authority. Certificates of the old authority are \
@@ -169,6 +169,6 @@ fn next_steps(folder: &Folder, replica: &Identity, init: &Init) {
         }
     }
     print_note(&format!(
-        "Then move {dir}/ca.key to a safe place: only `quoratectl certs issue` needs it."
+        "Then move {dir}/ca.key to a safe place: you need it only to issue and renew certificates."
     ));
 }

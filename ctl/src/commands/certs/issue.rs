@@ -15,10 +15,10 @@ use super::files::{check_dns, dns_of, text, write};
 use super::view::list;
 use crate::verb::Verb;
 
-/// Create one more certificate, or renew one
+/// Create one more certificate
 ///
-/// Signs it with the authority in --dir. To renew a certificate, use --force: replicas, agents and plugins
-/// load the new file without a restart.
+/// Signs it with the authority in --dir. With --force, it replaces a certificate that exists. To renew all of them, use
+/// certs renew.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl certs issue --role admin --name alice")]
 pub(crate) struct Issue {

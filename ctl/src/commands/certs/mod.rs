@@ -4,6 +4,7 @@ mod files;
 mod init;
 mod issue;
 mod node_authority;
+mod renew;
 mod revoke;
 mod revoked;
 mod secrets;
@@ -13,10 +14,11 @@ mod view;
 use crate::verb::verbs;
 
 verbs! {
-    /// Create, inspect and revoke certificates
+    /// Create, renew, inspect and revoke certificates
     enum Certs {
         Init(init::Init),
         Issue(issue::Issue),
+        Renew(renew::Renew),
         NodeAuthority(node_authority::NodeAuthority),
         Show(show::Show),
         Secrets(secrets::Secrets),

@@ -12,9 +12,9 @@ use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::print_note;
 use quorate_text::bounded;
-use quorate_tls::{Identity, Role};
+use quorate_tls::Role;
 
-use super::files::text;
+use super::files::{holders, text};
 use crate::verb::Verb;
 
 const SECRETS_HELP: &str = "\
@@ -60,8 +60,7 @@ impl Verb for Secrets {
     async fn run(self, _options: &Options) -> Result<()> {
         let folder = Folder::at(&self.dir);
         let file = folder.file(SECRETS);
-        let existing =
-            if file.exists() { read_existing(&file)? } else { ExistingSecrets::default() };
+        let existing = read_existing(&file)?;
         let Some(namespace) = self.namespace.clone().or(existing.namespace) else {
             return Err(CertsError::NoNamespace(file).into());
         };
@@ -118,27 +117,13 @@ pub(super) fn write_secrets(
     Ok(())
 }
 
-fn read_existing(file: &Path) -> certs::Result<ExistingSecrets> {
+/// The settings of a file of Secrets. They are empty if there is no such file.
+pub(super) fn read_existing(file: &Path) -> certs::Result<ExistingSecrets> {
     /// Kubernetes takes no larger Secret.
     const MAX_BYTES: usize = 1 << 20;
+    if !file.exists() {
+        return Ok(ExistingSecrets::default());
+    }
     let failed = |source| CertsError::Io { what: "read", path: file.to_owned(), source };
     Ok(certs::existing(&String::from_utf8_lossy(&bounded::read(file, MAX_BYTES).map_err(failed)?)))
-}
-
-/// The certificates in the folder that have a key beside them and are in the files of their own name.
-fn holders(folder: &Folder) -> certs::Result<Vec<(Identity, Issued)>> {
-    let failed = |source| CertsError::Io { what: "list", path: folder.path().to_owned(), source };
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder.path()).map_err(failed)? {
-        let path = entry.map_err(failed)?.path();
-        let key = path.with_extension("key");
-        if path.extension().is_none_or(|extension| extension != "crt") || !key.exists() {
-            continue;
-        }
-        let Some(holder) = certs::read(&path)?.swap_remove(0).identity else { continue };
-        if path.file_name().is_some_and(|name| *name == *certificate_file(&certs::stem(&holder))) {
-            found.push((holder, Issued { certificate: text(&path)?, key: text(&key)? }));
-        }
-    }
-    Ok(found)
 }

@@ -42,8 +42,7 @@ impl Verb for Show {
 #[derive(Debug, thiserror::Error)]
 enum ShowError {
     #[error(
-        "{0} of these certificates cannot be used now. Renew those that have expired with `quoratectl certs issue \
-         --force`"
+        "{0} of these certificates cannot be used now. Renew those that have expired with `quoratectl certs renew`"
     )]
     OutOfTime(usize),
 }

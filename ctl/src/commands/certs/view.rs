@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_ctl_core::certs::{self, Folder, certificate_file, key_file};
+use quorate_ctl_core::certs::{self, CertificateInfo, Folder, certificate_file, key_file};
 use quorate_text::view::{Style, Value, View, grid};
 use quorate_text::words::escape;
 use quorate_tls::Moment;
@@ -24,21 +24,9 @@ pub(super) fn shown(
     file: &Path,
     key: Option<String>,
 ) -> certs::Result<impl Iterator<Item = Certificate>> {
-    let (now, name) = (Moment::now(), file.display().to_string());
+    let name = file.display().to_string();
     let info = certs::read(file)?.into_iter();
-    Ok(info.map(move |info| Certificate {
-        file: name.clone(),
-        key_file: key.clone(),
-        key: info.key().to_string(),
-        days_left: info.days_left(now),
-        valid_now: info.in_time(now),
-        identity: info.identity.map(|identity| identity.to_string()),
-        common_name: info.common_name,
-        authority: info.authority,
-        dns: info.dns,
-        not_before: info.not_before.to_string(),
-        not_after: info.not_after.to_string(),
-    }))
+    Ok(info.map(move |info| Certificate::new(name.clone(), key.clone(), info)))
 }
 
 /// A certificate in a file.
@@ -66,6 +54,27 @@ pub(crate) struct Certificate {
 }
 
 impl Certificate {
+    pub(super) fn new(
+        file: String,
+        key_file: Option<String>,
+        info: CertificateInfo,
+    ) -> Certificate {
+        let now = Moment::now();
+        Certificate {
+            file,
+            key_file,
+            key: info.key().to_string(),
+            days_left: info.days_left(now),
+            valid_now: info.in_time(now),
+            identity: info.identity.map(|identity| identity.to_string()),
+            common_name: info.common_name,
+            authority: info.authority,
+            dns: info.dns,
+            not_before: info.not_before.to_string(),
+            not_after: info.not_after.to_string(),
+        }
+    }
+
     fn holder(&self) -> String {
         match &self.identity {
             Some(identity) => escape(identity),

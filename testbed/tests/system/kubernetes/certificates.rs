@@ -1,12 +1,13 @@
-//! The hook that makes and renews certificates.
+//! The hook that makes and renews certificates, and `certs renew` for its Secrets.
 
 use std::path::Path;
 
 use anyhow::Result;
 use quorate_testbed::kubernetes::api::Kind;
 use quorate_tls::{Client, Pem};
+use serde_json::json;
 
-use super::site::Site;
+use super::site::{REPLICAS, Site};
 
 const HOOK: &str = "certificates --replicas=3 --days=365";
 const CA: &str = "quorate-ca";
@@ -77,4 +78,33 @@ async fn an_authority_signs_only_after_everybody_trusts_it() -> Result<()> {
         check(&site, signer)?;
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_renews_the_secrets_of_the_chart_without_a_replica() -> Result<()> {
+    let site = Site::new().await?;
+    site.expect("certs renew", 2, "give --dir")?;
+    site.put(REPLICAS, json!({"spec": {"replicas": 3}}));
+    site.expect("certs renew", 1, "cert-manager")?;
+    site.hook(&format!("{HOOK} --controller=east"))?;
+    let authority = site.file(CA, "tls.crt")?;
+    let keys = || {
+        let files = [
+            ("quorate-server-tls", "quorate-2.key"),
+            (NODE, "tls.key"),
+            ("quorate-controller-tls", "tls.key"),
+        ];
+        files.iter().map(|(secret, file)| site.file(secret, file)).collect::<Result<Vec<_>>>()
+    };
+    let old = keys()?;
+    site.expect("certs renew", 0, "quorate://controller/east")?;
+    assert!(keys()?.iter().all(|key| !old.contains(key)));
+    check(&site, &authority)?;
+    // The daily job is content with the new certificates.
+    let writes = site.api.lock().writes;
+    site.hook(&format!("{HOOK} --controller=east"))?;
+    assert_eq!(site.api.lock().writes, writes);
+    // With `tls.method=provided`, the authority is in the operator's folder.
+    site.api.lock().delete(Kind::Secret, &format!("ipam/{CA}"));
+    site.expect("certs renew", 1, "no authority in quorate-certs")
 }
