@@ -1,11 +1,12 @@
 //! `quoratectl`, the admin command line of Quorate.
 //!
-//! `commands` has a module for each verb, and `verb` says what a verb is. The rest is in crates beside this one:
+//! `commands` has a module for each verb, `verb` says what a verb is, and `help` groups them. The rest is in crates beside this one:
 //! `quorate-ctl-core` has what verbs share, `quorate-ctl-kube` finds a cluster through Kubernetes and has the chart's
 //! hooks, `quorate-ctl-migrate` moves networks from other plugins, and `quorate-ctl-console` serves the console.
 
 mod commands;
 mod filter;
+mod help;
 pub mod verb;
 
 use std::io::Write as _;
@@ -23,7 +24,7 @@ struct CannotStart(std::io::Error);
 impl PartError for CannotStart {}
 
 fn main() -> ExitCode {
-    let matches = commands::command().get_matches();
+    let matches = help::command().get_matches();
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     // A command makes a few calls: starting more threads would take longer than it saves.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::filter::ClusterFilter;
 use crate::verb::Verb;
 
-/// List addresses whose containers may be gone, on all nodes
+/// List addresses whose containers may be gone
 ///
 /// Each agent checks its node every minute, and releases what it can prove to be unused. This lists the rest: what it
 /// is about to release, and what it keeps and why. Attachments that are new, or whose sandbox the container runtime

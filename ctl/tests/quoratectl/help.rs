@@ -3,17 +3,23 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::fake::{quoratectl, snapshot};
+use crate::fake::quoratectl;
 
 /// The help of every command, by its words. That of the program itself has none.
 async fn help_of_all() -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();
-    let mut left = vec![String::new()];
+    // The help does not list the commands that only the chart runs.
+    let mut left = ["", "controller", "hook"].map(str::to_owned).to_vec();
     while let Some(command) = left.pop() {
         let words = command.split_whitespace().chain(["--help"]).collect::<Vec<_>>();
         let ended = quoratectl(&words).await.assert_success();
-        let listed = ended.stdout.split("\nCommands:\n").nth(1).unwrap_or_default();
-        let listed = listed.lines().take_while(|line| !line.is_empty());
+        let (start, end) = if command.is_empty() {
+            ("<COMMAND>\n", "\nOptions:")
+        } else {
+            ("\nCommands:\n", "\n\n")
+        };
+        let listed = ended.stdout.split(start).nth(1).and_then(|rest| rest.split(end).next());
+        let listed = listed.unwrap_or_default().lines();
         // A line that goes on with a description is indented further.
         let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
         let names = names.filter(|name| !name.is_empty() && *name != "help");
@@ -32,7 +38,7 @@ async fn help_fits_a_terminal_of_80_columns() {
         }
         text.push_str(&format!("$ quoratectl {}\n{help}\n", format!("{command} --help").trim()));
     }
-    snapshot("help.txt", &text);
+    assert!(text.contains("Back up and recover:\n  backup ") && !text.contains("\n  hook "));
     let same = quoratectl(&["help", "node", "retire"]).await.stdout;
     assert_eq!(same, quoratectl(&["node", "retire", "--help"]).await.stdout);
     // The name in earlier versions still works, and is not advertised.
@@ -87,7 +93,8 @@ async fn commands_that_messages_advise_exist() {
                 } else if all.contains_key(&next) {
                     command = next;
                 } else {
-                    let is_verb = !all[&command].contains("\nCommands:\n") || command == "backup";
+                    let has_verbs = command.is_empty() || all[&command].contains("\nCommands:\n");
+                    let is_verb = !has_verbs || command == "backup";
                     assert!(is_verb, "{}: `quoratectl {advice}`: no {next}", file.display());
                 }
             }

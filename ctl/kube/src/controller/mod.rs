@@ -72,6 +72,7 @@ const MAX_NOTE: usize = 1024;
 // The chart's `extraArgs` can repeat a flag.
 #[command(
     args_override_self = true,
+    hide = true,
     after_help = "Example:\n  quoratectl controller --cluster kubernetes"
 )]
 pub struct ControllerArgs {

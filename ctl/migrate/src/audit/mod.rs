@@ -27,10 +27,10 @@ use mentions::ByAddress;
 use report::{AuditFinding, AuditReport, RangeUsage};
 use show::Show;
 
-/// Find duplicate and leaked addresses of whereabouts; needs no Quorate
+/// Find duplicate and leaked addresses of whereabouts
 ///
 /// It compares whereabouts' records with the pods, and also reports ranges that are nearly full or overlap. It only
-/// reads, with kubectl or from files. Each finding has a command that shows it again. The exit code is 1 if there is a
+/// reads, with kubectl or from files, and needs no Quorate. Each finding has a command that shows it again. The exit code is 1 if there is a
 /// warning or a critical finding; notes do not count.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -48,10 +48,10 @@ pub struct WhereaboutsArgs {
     pub(crate) files: Vec<PathBuf>,
 }
 
-/// Find duplicate and leaked addresses of host-local on this node; needs no Quorate
+/// Find duplicate and leaked addresses of host-local
 ///
 /// It compares host-local's files with the sandboxes that crictl lists and with their cached CNI results. It only
-/// reads. Run it as root. The exit code is 1 if there is a warning or a critical finding; notes do not count.
+/// reads, and needs no Quorate. Run it as root on the node. The exit code is 1 if there is a warning or a critical finding; notes do not count.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl audit-host-local")]
 pub struct HostLocalArgs {

@@ -36,7 +36,7 @@ use progress::{MovingRange, Stage};
 use status::{DividedRange, TakeoverStatus};
 use verify::Copied;
 
-/// Move a network from whereabouts while pods come and go, or back
+/// Move a network from whereabouts, or back, while pods run
 ///
 /// All definitions that share a range with the network move with it. The command checks each step before the next: (1)
 /// whereabouts excludes a part of the range, (2) running ADDs end, (3) its addresses are imported, (4) the definitions

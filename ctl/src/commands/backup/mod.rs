@@ -23,7 +23,7 @@ use quorate_ctl_kube::connect;
 use crate::verb::{self, Verb, verbs};
 use file::{Content, Partial, download};
 
-/// Write a backup to a file, or keep backups in a folder or in S3
+/// Write a backup to a file, a folder or S3
 ///
 /// The backup holds all pools, reservations, allocations and the history of addresses, as they were
 /// at one moment. The cluster keeps working meanwhile. The file gets its name once it is complete

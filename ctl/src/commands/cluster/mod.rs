@@ -8,7 +8,7 @@ mod version;
 use crate::verb::verbs;
 
 verbs! {
-    /// Initialize the cluster and show the status of its replicas
+    /// Show the cluster's status; initialize or upgrade it
     enum Cluster {
         Status(status::Status),
         Init(init::Init),

@@ -8,7 +8,7 @@ mod register;
 use crate::verb::verbs;
 
 verbs! {
-    /// List and register the Kubernetes clusters that use this Quorate; print pools as objects
+    /// List and register Kubernetes clusters; print Pool objects
     enum Kubernetes {
         List(list::List),
         Register(register::Register),

@@ -11,7 +11,7 @@ mod show;
 use crate::verb::verbs;
 
 verbs! {
-    /// List, label and invite nodes; retire dead ones, accept replaced ones
+    /// List, label, invite, retire and accept nodes
     enum Node {
         List(list::List),
         Show(show::Show),

@@ -7,7 +7,7 @@ mod status;
 use crate::verb::verbs;
 
 verbs! {
-    /// Take single steps of a recovery; quoratectl recover takes them all
+    /// Take single steps of a recovery; recover takes them all
     ///
     /// A cluster that was restored from a backup, or initialized without --fresh, may not know every
     /// address that is in use. It assigns no new address until every node has reported the addresses that
