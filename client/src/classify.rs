@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use crate::connect::{self, HTTP_PORT};
-use crate::error::NEEDS_TLS;
+use crate::error::{NEEDS_TLS, SERVER_EXPIRED};
 
 /// Beginning of tonic's message for a plain HTTP response with status 404.
 const NOT_GRPC: &str = "grpc-status header missing, mapped from HTTP status code 404";
@@ -89,12 +89,17 @@ impl FailedAttempt {
     /// There was no connection, so nothing was sent.
     pub(crate) fn not_connected(cause: &(dyn Error + 'static)) -> FailedAttempt {
         let (code, permanent) = connect::classify(cause);
-        let tls = connect::needs_tls(cause).then(|| (NEEDS_TLS.to_owned(), "true".to_owned()));
+        let tls = connect::needs_tls(cause).then_some(NEEDS_TLS);
+        let expired = connect::has_expired_server(cause).then_some(SERVER_EXPIRED);
         FailedAttempt {
             code,
             reason: None,
             message: format!("no connection: {}", chain(cause)),
-            metadata: tls.into_iter().collect(),
+            metadata: tls
+                .or(expired)
+                .map(|key| (key.to_owned(), "true".to_owned()))
+                .into_iter()
+                .collect(),
             effect: Effect::NotProposed,
             permanent,
         }

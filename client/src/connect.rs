@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use quorate_tls::{Expect, HandshakeError};
+use quorate_tls::{Expect, HandshakeError, Problem};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_util::either::Either;
@@ -90,6 +90,14 @@ pub(crate) fn classify(error: &(dyn Error + 'static)) -> (Code, bool) {
 /// Whether there is no connection because the other side uses TLS and this one does not.
 pub(crate) fn needs_tls(error: &(dyn Error + 'static)) -> bool {
     matches!(find(error), Some(ConnectError::NeedsTls(_)))
+}
+
+/// Whether there is no connection because the other side's certificate has expired.
+pub(crate) fn has_expired_server(error: &(dyn Error + 'static)) -> bool {
+    matches!(
+        find(error),
+        Some(ConnectError::Tls(HandshakeError::Theirs { problem: Problem::Expired { .. }, .. }))
+    )
 }
 
 fn find<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a ConnectError> {

@@ -9,6 +9,9 @@ use tonic::Code;
 /// Metadata key of a call that failed because the servers require TLS.
 pub(crate) const NEEDS_TLS: &str = "needs_tls";
 
+/// Metadata key of a call that failed because the server's certificate has expired.
+pub(crate) const SERVER_EXPIRED: &str = "server_certificate_expired";
+
 /// A call that failed, after all attempts that the policy allows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallError {
@@ -55,6 +58,11 @@ impl CallError {
     /// Whether the call failed because the servers require TLS and this client has no certificates.
     pub fn needs_tls(&self) -> bool {
         self.metadata.contains_key(NEEDS_TLS)
+    }
+
+    /// Whether the call failed because the server's certificate has expired.
+    pub fn has_expired_server(&self) -> bool {
+        self.metadata.contains_key(SERVER_EXPIRED)
     }
 }
 

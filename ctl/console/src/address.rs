@@ -1,7 +1,7 @@
 //! The screen of an address: who has it, and who had it.
 
 use maud::{Markup, html};
-use quorate_ctl_core::doctor::duplicates;
+use quorate_ctl_core::doctor::problems::DUPLICATES;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::findings::{because, findings_of};
@@ -84,7 +84,7 @@ async fn duplicate(session: &Session, space: &str, address: &str) -> Option<Mark
                 }
                 ". "
                 @if let Some(user) = to_delete { "Delete " (parts::pod(&user.pod, &user.attachment)) ". " }
-                a href=(link::manual(duplicates::PAGE)) { "What to do" }
+                a href=(link::manual(DUPLICATES.page)) { "What to do" }
             }
         } @else if found.omitted() > 0 {
             p.banner { (found.count) " addresses have several running pods. Not all are listed, so this may be one of them." }

@@ -18,6 +18,10 @@ pub(crate) const HEADERS: [(&str, &str); 6] = [
     ("cache-control", "no-store"),
 ];
 
+/// The policy for pictures of the manual, which have their colours in a style of their own.
+pub(crate) const PICTURE_POLICY: &str =
+    "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
+
 /// The path of a request below `root`, or why it is refused.
 pub(crate) fn admit<'a>(
     request: &'a Parts,

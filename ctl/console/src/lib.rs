@@ -1,12 +1,13 @@
 //! `quoratectl console`: pages for a browser on the operator's own machine (docs/operate/console.md).
 //!
 //! - `guard` refuses requests of others; `route` picks the screen, whose parameters and links are in `link`.
-//! - The screens: `overview`, `pool` with its `map`, `address`, `holder` for pods and nodes, `nodes`, `live`, `search`
+//! - The screens: `overview` with its `findings`, `pool` with its `map`, `address`, `holder` for pods and nodes, `nodes`, `live`, `search`
 //!   with its `typos`, and `manual`.
 //! - What they are made of: `page`, `parts`, `chart` and `timeline`.
 
 mod address;
 mod chart;
+mod findings;
 mod guard;
 mod holder;
 mod link;

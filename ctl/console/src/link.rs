@@ -79,7 +79,9 @@ pub(crate) fn node(node: &v1::Node) -> String {
     to("node", [("cluster", node.cluster.as_str()), ("name", &node.name)])
 }
 
-/// A page for operators, such as `docs/operate/pools.md#reservations` or `pools.md`.
+/// A page of the manual, such as `docs/operate/pools.md#reservations`. The folder of the operators' pages is left out, so
+/// `pools.md` works too.
 pub(crate) fn manual(page: &str) -> String {
-    format!("manual?page={}", page.rsplit('/').next().unwrap_or_default())
+    let page = page.strip_prefix("docs/").unwrap_or(page);
+    format!("manual?page={}", page.strip_prefix("operate/").unwrap_or(page))
 }

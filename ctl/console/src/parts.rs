@@ -40,13 +40,18 @@ pub(crate) fn count(number: impl Into<u128>) -> String {
 /// A call of `quoratectl`, ready to copy. Empty arguments are left out.
 pub(crate) fn command(purpose: &str, arguments: &[&str]) -> Markup {
     let words = arguments.iter().filter(|word| !word.is_empty());
+    command_line(purpose, &html! { @for word in words { " " span { (shell_word(word)) } } })
+}
+
+/// The same for arguments that are quoted already.
+pub(crate) fn command_line(purpose: &str, arguments: &Markup) -> Markup {
     html! {
         div.command {
             span { (purpose) }
             code {
                 "quoratectl"
                 @if let Some(options) = connection() { span.connection title=(options) { span { " " (options) } } }
-                @for word in words { " " span { (shell_word(word)) } }
+                (arguments)
             }
             button.copy type="button" aria-label={ "Copy: " (purpose) } { "Copy" }
         }

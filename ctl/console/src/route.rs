@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use http::header::CONTENT_SECURITY_POLICY;
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode};
+use http_body_util::Full;
+use hyper::body::Bytes;
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::session::Session;
 use quorate_proto::v1::{self, Consistency};
@@ -17,7 +20,9 @@ use crate::{address, guard, holder, live, manual, nodes, overview, pool};
 const LEADER_TIME: Duration = Duration::from_millis(1_500);
 const TEXT: &str = "text/plain; charset=utf-8";
 
-pub(crate) async fn answer(session: &Session, root: &str, request: Parts) -> Response<String> {
+type Body = Full<Bytes>;
+
+pub(crate) async fn answer(session: &Session, root: &str, request: Parts) -> Response<Body> {
     let file = |kind, text: &str| respond(StatusCode::OK, kind, text.to_owned());
     let query = Query::parse(request.uri.query().unwrap_or_default());
     match guard::admit(&request, root) {
@@ -28,6 +33,17 @@ pub(crate) async fn answer(session: &Session, root: &str, request: Parts) -> Res
         Ok(path) if path.contains('/') => {
             respond(StatusCode::NOT_FOUND, TEXT, "No such page.\n".to_owned())
         }
+        Ok("picture") => match manual::picture(&query) {
+            Some((kind, content)) => {
+                let mut response = respond(StatusCode::OK, kind, content);
+                response.headers_mut().insert(
+                    CONTENT_SECURITY_POLICY,
+                    HeaderValue::from_static(guard::PICTURE_POLICY),
+                );
+                response
+            }
+            None => html(Page::not_found()),
+        },
         Ok("manual") => html(manual::page(&query)),
         Ok("") => html(overview::page(session, &query).await),
         Ok(path) => {
@@ -36,7 +52,7 @@ pub(crate) async fn answer(session: &Session, root: &str, request: Parts) -> Res
     }
 }
 
-async fn screen(session: &Session, path: &str, query: &Query) -> Result<Response<String>> {
+async fn screen(session: &Session, path: &str, query: &Query) -> Result<Response<Body>> {
     let session = &with_or_without_leader(session).await;
     let page = match path {
         "pool" => pool::page(session, query).await?,
@@ -71,12 +87,12 @@ async fn with_or_without_leader(session: &Session) -> Session {
     session
 }
 
-fn html(page: Page) -> Response<String> {
+fn html(page: Page) -> Response<Body> {
     respond(page.status, "text/html; charset=utf-8", page.render().into_string())
 }
 
-fn respond(status: StatusCode, kind: &'static str, body: String) -> Response<String> {
-    let mut response = Response::new(body);
+fn respond(status: StatusCode, kind: &'static str, body: impl Into<Body>) -> Response<Body> {
+    let mut response = Response::new(body.into());
     *response.status_mut() = status;
     for (name, value) in guard::HEADERS.into_iter().chain([("content-type", kind)]) {
         response.headers_mut().insert(name, HeaderValue::from_static(value));

@@ -10,9 +10,9 @@ use quorate_ctl_kube::connect;
 
 use crate::verb::Verb;
 
-/// Check replicas, certificates, agents and pools, and say what to do
+/// Check the whole cluster, and say what to do
 ///
-/// Each finding names the page of the manual that helps. The exit code is 1 if there is a warning or a critical
+/// Each finding ends with the command to run, or the section of the manual to read. The exit code is 1 if there is a warning or a critical
 /// finding; notes do not count. Without a leader it checks what it can.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl doctor")]
@@ -28,14 +28,26 @@ impl Verb for Doctor {
         let diagnosis = diagnose(&survey);
         output::write(session.output, &diagnosis)?;
         if survey.statuses().next().is_none() {
-            return survey.cluster().verdict();
+            return Err(DoctorError::NoAnswer.into());
         }
-        if diagnosis.healthy { Ok(()) } else { Err(Unhealthy.into()) }
+        if diagnosis.healthy { Ok(()) } else { Err(DoctorError::Unhealthy.into()) }
     }
 }
 
+/// What `doctor` reports by its exit code.
 #[derive(Debug, thiserror::Error)]
-#[error("the cluster needs attention: see the findings above")]
-struct Unhealthy;
+enum DoctorError {
+    #[error("the cluster needs attention: see the findings above")]
+    Unhealthy,
+    #[error("the cluster could not be checked: see the findings above")]
+    NoAnswer,
+}
 
-impl PartError for Unhealthy {}
+impl PartError for DoctorError {
+    fn exit_code(&self) -> u8 {
+        match self {
+            DoctorError::Unhealthy => 1,
+            DoctorError::NoAnswer => 3,
+        }
+    }
+}

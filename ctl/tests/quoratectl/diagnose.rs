@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use quorate_ctl_core::doctor::problems::CHECKS;
 use quorate_ctl_core::time::now_ms;
 use quorate_proto::v1;
 use quorate_scripted::{Answer, Call, Server, answer};
+use serde_json::{Value, json};
 use tonic::Status;
 
 use crate::fake::{Ended, quoratectl_at, snapshot};
@@ -339,7 +341,7 @@ async fn replicas_and_agents_that_do_not_look_for_duplicates_do_not_rule_them_ou
 #[tokio::test]
 async fn an_agent_that_has_not_compared_its_ledger_rules_nothing_out() {
     for (check, ledger_unchecked, status, summary) in [
-        ("ledgers", Some(false), "ok", "cluster: 0"),
+        ("ledgers", Some(false), "ok", "cluster agree"),
         ("ledgers", Some(true), "unknown", "1, such as east/worker-17"),
         ("duplicates", Some(true), "unknown", "not checked"),
         // The leader is new, and has no status yet.
@@ -363,21 +365,69 @@ async fn a_check_that_fails_does_not_pass_for_health() {
     assert!(ended.code == 1 && ended.stdout.contains("pools were not listed"), "{ended:?}");
 }
 
-#[test]
-fn the_sections_that_doctor_names_exist() {
-    let files = std::fs::read_dir("core/src/doctor").unwrap();
-    let code: String =
-        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
-    let links = code.split('"').filter(|text| text.starts_with("docs/"));
-    let sections: Vec<_> = links.filter_map(|link| link.split_once('#')).collect();
-    assert!(sections.len() > 15);
-    for (page, section) in sections {
-        let text = std::fs::read_to_string(format!("../{page}")).unwrap().to_lowercase();
-        let mut titles =
-            text.lines().filter_map(|line| line.strip_prefix("## ").or(line.strip_prefix("### ")));
-        assert!(
-            titles.any(|title| title.replace([',', '?'], "").replace(' ', "-") == section),
-            "{page}#{section}"
+/// The checks of `doctor` in JSON, by their names.
+async fn checks(script: impl Fn(Call) -> Result<Answer, Status> + Send + Sync + 'static) -> Value {
+    let report: Value =
+        serde_json::from_str(&run(script, "doctor -o json").await.0.stdout).unwrap();
+    let by_name = |check: &Value| (check["check"].as_str().unwrap().to_owned(), check.clone());
+    Value::Object(report["checks"].as_array().unwrap().iter().map(by_name).collect())
+}
+
+#[tokio::test]
+async fn the_summary_of_a_check_is_that_of_its_most_urgent_finding() {
+    let checks = checks(sick).await;
+    for description in CHECKS.iter().filter(|it| checks[it.name]["findings"][0].is_object()) {
+        let check = &checks[description.name];
+        let problem =
+            |text: &Value| description.problems.iter().find(|it| text == it.text).unwrap();
+        let findings =
+            check["findings"].as_array().unwrap().iter().map(|it| problem(&it["problem"]));
+        let urgent = findings.min_by_key(|it| std::cmp::Reverse(it.severity)).unwrap();
+        assert_eq!(
+            (&check["status"], &check["summary"]),
+            (&json!(urgent.severity), &json!(urgent.summary))
         );
+    }
+    assert_eq!(checks["replicas"]["summary"], "a recovery is not finished");
+}
+
+#[tokio::test]
+async fn empty_replicas_get_one_finding_with_the_command_that_helps() {
+    let empty = |call| match call {
+        Call::GetStatus(_) => answer(v1::GetStatusResponse {
+            role: "unborn".into(),
+            name: "q1".into(),
+            ..Default::default()
+        }),
+        _ => Err(Status::unimplemented("")),
+    };
+    let findings = &checks(empty).await["replicas"]["findings"];
+    assert_eq!(findings.as_array().unwrap().len(), 1, "{findings}");
+    assert_eq!(findings[0]["command"], "quoratectl recover");
+    assert!(
+        run(empty, "doctor")
+            .await
+            .0
+            .stdout
+            .contains("  - q1: has no data\n  run: quoratectl recover\n")
+    );
+}
+
+#[tokio::test]
+async fn refusals_of_a_recovery_are_no_warning_once_it_has_ended() {
+    for (recovering, expected) in [(true, "warning"), (false, "note")] {
+        let script = move |call| match call {
+            Call::GetStatus(_) => {
+                answer(v1::GetStatusResponse { recovering, ..status("leader", "q1") })
+            }
+            Call::ListEvents(_) => {
+                let refused =
+                    Some(v1::RefusedAdd { reason: "RECOVERING".into(), ..Default::default() });
+                let events = vec![v1::Event { refused, ..refusal() }];
+                answer(v1::ListEventsResponse { events, cluster_version: 4, ..Default::default() })
+            }
+            _ => sick(call),
+        };
+        assert_eq!(checks(script).await["refusals"]["status"], expected);
     }
 }

@@ -3,7 +3,7 @@
 use quorate_text::duration::roughly;
 
 use super::diagnosis::Check;
-use super::diagnosis::Severity::Warning;
+use super::problems::{CONTROLLER_SILENT, OBJECTS};
 use super::survey::Survey;
 
 /// `None` if the leader knows of no controller.
@@ -20,18 +20,7 @@ pub(super) fn check(survey: &Survey) -> Option<Check> {
     let summary = unready.map(|count| format!("objects that are not ready: {count}"));
     let problems = statuses
         .flat_map(|(cluster, it)| it.problems.iter().map(move |text| format!("{cluster}: {text}")));
-    let check = Check::new("controller", summary)
-        .find(
-            Warning,
-            "A controller does not report, so changes of objects and labels may have no effect.",
-            "docs/operate/alerts.md#quoratecontrollersilent",
-            silent,
-        )
-        .find(
-            Warning,
-            "Objects are not ready, or a task of the controller fails.",
-            "docs/operate/alerts.md#quorateobjectsnotready",
-            problems,
-        );
-    Some(check)
+    Some(
+        Check::new("controller", summary).find(&CONTROLLER_SILENT, silent).find(&OBJECTS, problems),
+    )
 }

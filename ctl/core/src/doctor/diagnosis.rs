@@ -1,8 +1,10 @@
 //! The findings of `doctor`.
 
 use quorate_text::view::{Style, Value, View, grid};
-use quorate_text::words::wrap;
+use quorate_text::words::{escape, wrap};
 use serde::Serialize;
+
+use super::problems::Problem;
 
 /// Most subjects of a finding in the narrow table.
 const NAMED: usize = 5;
@@ -41,6 +43,8 @@ pub struct Finding {
     pub subjects: Vec<String>,
     /// The page of the manual that helps.
     pub page: &'static str,
+    /// The command to run. Without one, the page says what to do.
+    pub command: Option<String>,
 }
 
 /// The findings about one part of the system.
@@ -50,7 +54,7 @@ pub struct Check {
     pub check: &'static str,
     /// The worst of its findings.
     pub status: Severity,
-    /// What was looked at. Without names, too.
+    /// Its most urgent finding in a few words, or else what was looked at. Without names, too.
     pub summary: String,
     findings: Vec<Finding>,
 }
@@ -70,18 +74,26 @@ impl Check {
     }
 
     /// Adds a finding, if it has subjects.
-    pub fn find(
+    pub fn find(self, problem: &Problem, subjects: impl IntoIterator<Item = String>) -> Check {
+        self.find_with_command(problem, subjects, problem.command.map(str::to_owned))
+    }
+
+    /// The same with a command that depends on the subjects.
+    pub fn find_with_command(
         mut self,
-        severity: Severity,
-        problem: &'static str,
-        page: &'static str,
+        problem: &Problem,
         subjects: impl IntoIterator<Item = String>,
+        command: Option<String>,
     ) -> Check {
+        let Problem { severity, summary, text, page, .. } = *problem;
         let subjects: Vec<String> = subjects.into_iter().collect();
-        if !subjects.is_empty() {
-            self.status = self.status.max(severity);
-            self.findings.push(Finding { severity, problem, subjects, page });
+        if subjects.is_empty() {
+            return self;
         }
+        if severity > self.status {
+            (self.status, self.summary) = (severity, summary.to_owned());
+        }
+        self.findings.push(Finding { severity, problem: text, subjects, page, command });
         self
     }
 }
@@ -111,6 +123,11 @@ impl Diagnosis {
 }
 
 impl Finding {
+    /// Whether it is about this problem.
+    pub fn is(&self, problem: &Problem) -> bool {
+        self.problem == problem.text
+    }
+
     fn paragraph(&self, style: Style) -> String {
         let shown = if style.wide { usize::MAX } else { NAMED };
         let mut lines =
@@ -121,7 +138,10 @@ impl Finding {
         if self.subjects.len() > shown {
             lines.push(format!("  - and {} more; -o wide shows all", self.subjects.len() - shown));
         }
-        lines.push(format!("  see {}", self.page));
+        lines.push(match &self.command {
+            Some(command) => format!("  run: {}", escape(command)),
+            None => format!("  see: {}", self.page),
+        });
         lines.join("\n")
     }
 }

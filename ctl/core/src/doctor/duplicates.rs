@@ -1,64 +1,44 @@
 //! The check for addresses that several running pods have.
 
-use std::collections::BTreeSet;
-
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 
 use super::diagnosis::Check;
-use super::diagnosis::Severity::{Critical, Note, Warning};
+use super::problems::{CONFLICTS_NEEDED, CONFLICTS_OVER, DUPLICATES, IN_BACKUP};
 use super::survey::Survey;
-use crate::view::duplicate::{AddressUser, to_delete};
+use crate::view::duplicate::{AddressUser, doubt_about, to_delete};
 use crate::view::findings::{OUTDATED_MS, node_of};
-
-/// The page of the manual that says what to do.
-pub const PAGE: &str = "docs/operate/alerts-nodes.md#quorateduplicateaddress";
 
 pub(super) fn check(survey: &Survey) -> Check {
     let Some(found) = &survey.duplicates else { return Check::new("duplicates", None) };
-    let agents = survey.agents.iter().flatten();
-    let reporting: BTreeSet<_> = agents
-        .filter(|agent| agent.status.is_some() && agent.age_ms < OUTDATED_MS)
-        .filter_map(|agent| agent.node.as_ref().map(|node| (&node.cluster, &node.name)))
-        .collect();
-    // The leader counts an owner as running until its agent reports that it has stopped.
+    let reporting = survey.reporting_nodes();
     let user = |user: &v1::AddressUser| {
-        let node = user.attachment.as_ref().and_then(|attachment| attachment.node.as_ref());
-        let is_seen = node.is_some_and(|node| reporting.contains(&(&node.cluster, &node.name)));
-        let doubt = match (user.only_in_backup, is_seen) {
-            (true, _) => " (only in the backup)",
-            (false, false) => " (no report of its agent)",
-            (false, true) => "",
-        };
-        AddressUser::from(user).summary() + doubt
+        let doubt = doubt_about(user, &reporting).map(|doubt| format!(" ({doubt})"));
+        AddressUser::from(user).summary() + &doubt.unwrap_or_default()
     };
     let subject = |one: &v1::Duplicate| {
         let v1::AddressUser { space, address, .. } = one.users.first()?;
         let space =
             if space == DEFAULT_SPACE { String::new() } else { format!(" in space {space}") };
-        let users = Vec::from_iter(one.users.iter().map(user)).join(", ");
-        let advice =
-            to_delete(&one.users).map(|it| format!("; delete {}", AddressUser::from(it).summary()));
-        Some(format!("{address}{space}: {users}{}", advice.unwrap_or_default()))
+        let unwanted = to_delete(&one.users);
+        let others = one.users.iter().filter(|it| Some(*it) != unwanted);
+        let others = Vec::from_iter(others.map(user)).join(", ");
+        Some(match unwanted {
+            Some(it) => format!("{address}{space}: delete {}. Other owners: {others}", user(it)),
+            None => format!("{address}{space}: {others}"),
+        })
     };
     let (running, doubtful): (Vec<_>, Vec<_>) =
         found.listed.iter().partition(|one| to_delete(&one.users).is_some());
     let omitted = (found.omitted() > 0).then(|| format!("{} further addresses", found.omitted()));
-    let count = running.len() as u64 + found.omitted();
-    let check = Check::new("duplicates", Some(format!("addresses with several running pods: {count}")))
-        .find(Critical, "Several running pods have the same address.", PAGE, running.into_iter().filter_map(subject).chain(omitted))
-        .find(
-            Warning,
-            "Addresses also belong to pods that are only in the backup. That ends when their nodes report, or are retired.",
-            PAGE,
-            doubtful.into_iter().filter_map(subject),
-        );
+    let check = Check::new("duplicates", Some("no address has two running pods".to_owned()))
+        .find(&DUPLICATES, running.into_iter().filter_map(subject).chain(omitted))
+        .find(&IN_BACKUP, doubtful.into_iter().filter_map(subject));
     add_old_conflicts(check, survey)
 }
 
 /// The reservations that a recovery has made below cluster version 4.
 fn add_old_conflicts(check: Check, survey: &Survey) -> Check {
-    const PAGE: &str = "docs/operate/upgrade.md#reservations-for-conflicts";
     let is_complete = |agent: &v1::AgentInfo| match &agent.status {
         _ if agent.unreported => false,
         Some(status) if agent.age_ms < OUTDATED_MS => {
@@ -70,16 +50,9 @@ fn add_old_conflicts(check: Check, survey: &Survey) -> Check {
     let reserved =
         survey.old_conflicts.iter().map(|it| format!("{} in space {}", it.first, it.space));
     match awaited {
-        None => check.find(
-            Note,
-            "Reservations for conflicts are no longer needed: delete them with `quoratectl reservation delete`.",
-            PAGE,
-            reserved,
-        ),
+        None => check.find(&CONFLICTS_OVER, reserved),
         Some(agent) => check.find(
-            Note,
-            "Keep the reservations for conflicts until the cluster has recorded the pods of every node.",
-            PAGE,
+            &CONFLICTS_NEEDED,
             reserved.map(|it| format!("{it}: waits for {}", node_of(agent))),
         ),
     }

@@ -3,15 +3,10 @@
 use quorate_proto::v1::{AgentStatus, CertificateKind};
 
 use super::diagnosis::Check;
-use super::diagnosis::Severity::{Note, Warning};
 use super::nodes::of_agents;
-use super::replicas;
 use super::survey::Survey;
+use super::{problems, replicas};
 use crate::view::findings::node_of;
-
-const MOVE: &str = "docs/operate/enrolment.md#move-from-the-shared-certificate";
-const REVOKE: &str = "docs/operate/certificates.md#revoke-a-certificate";
-const FAILS: &str = "docs/operate/enrolment.md#a-node-cannot-enrol-or-renew";
 
 /// The check of all certificates, with the findings about enrolment. The shared certificate is only
 /// a note: it works, and older versions of Kubernetes need it.
@@ -28,36 +23,10 @@ pub(super) fn certificates(survey: &Survey) -> Check {
                 .then(|| certificate_problem.clone())
         })
     };
-    let unusable = survey.replicas.iter().filter_map(|(endpoint, answer)| {
-        let error =
-            answer.as_ref().err().filter(|error| error.code == tonic::Code::Unauthenticated)?;
-        Some(format!("{}: {}", endpoint.name, error.message))
-    });
     replicas::certificates(survey)
-        .find(
-            Warning,
-            "Connections to replicas fail because of a certificate.",
-            "docs/operate/certificates.md",
-            unusable,
-        )
-        .find(Warning, "Nodes cannot renew their certificates.", FAILS, failing(true))
-        .find(
-            Warning,
-            "Nodes are revoked, so their new pods get no addresses.",
-            REVOKE,
-            users(CertificateKind::Revoked).map(node_of),
-        )
-        .find(
-            Note,
-            "Nodes use the shared certificate, with which each can act for all.",
-            MOVE,
-            users(CertificateKind::Shared).map(node_of),
-        )
-        .find(
-            Note,
-            "Nodes have not enrolled, and this leader has not seen their certificates.",
-            MOVE,
-            unknown.map(node_of),
-        )
-        .find(Note, "Nodes cannot enrol yet.", FAILS, failing(false))
+        .find(&problems::RENEWAL_FAILS, failing(true))
+        .find(&problems::REVOKED, users(CertificateKind::Revoked).map(node_of))
+        .find(&problems::SHARED, users(CertificateKind::Shared).map(node_of))
+        .find(&problems::NOT_SEEN, unknown.map(node_of))
+        .find(&problems::ENROLMENT_FAILS, failing(false))
 }

@@ -1,14 +1,15 @@
 //! Checks a cluster: [`survey`] reads it, and the other modules judge what it has read. Their limits are those of the
-//! alerts, without the time that an alert waits.
+//! alerts, without the time that an alert waits. [`problems`] has the texts of all findings.
 
 mod controllers;
 pub mod diagnosis;
-pub mod duplicates;
+mod duplicates;
 mod enrolment;
 mod nodes;
 mod placement;
 mod pools;
 mod probes;
+pub mod problems;
 mod replicas;
 pub mod survey;
 

@@ -3,9 +3,10 @@
 use quorate_proto::v1::{AgentInfo, AgentStatus};
 use quorate_shim::reclaim::Keep;
 use quorate_text::duration::roughly;
+use quorate_text::words::counted;
 
 use super::diagnosis::Check;
-use super::diagnosis::Severity::{Critical, Note, Warning};
+use super::problems;
 use super::survey::Survey;
 use crate::view::findings::{OUTDATED_MS, deletion_of, node_of};
 use crate::view::parts::some;
@@ -33,7 +34,6 @@ fn total(survey: &Survey, number: impl Fn(&AgentStatus) -> u64) -> Option<u64> {
 }
 
 pub(super) fn agents(survey: &Survey) -> Check {
-    const SILENT: &str = "docs/operate/alerts-nodes.md#quorateagentsilent";
     let reports = |agent: &&AgentInfo| agent.status.is_some() && agent.age_ms < OUTDATED_MS;
     let missed =
         survey.agents.iter().flatten().filter(|agent| agent.has_addresses && !reports(agent));
@@ -43,7 +43,10 @@ pub(super) fn agents(survey: &Survey) -> Check {
         0 => Check::unknown("agents", "none has reported yet"),
         all => Check::new("agents", Some(format!("{reporting} of {all} report"))),
     };
-    let (silent, awaited): (Vec<_>, Vec<_>) = missed.partition(|agent| agent.age_ms >= OUTDATED_MS);
+    let (silent, awaited): (Vec<_>, Vec<_>) = missed
+        // A skipped node has a finding of its own.
+        .filter(|agent| !agent.unreported)
+        .partition(|agent| agent.age_ms >= OUTDATED_MS);
     let silent = silent
         .into_iter()
         .map(|agent| format!("{}: for at least {}", node_of(agent), roughly(agent.age_ms)));
@@ -51,62 +54,29 @@ pub(super) fn agents(survey: &Survey) -> Check {
         if status.ready && status.findings.as_ref().is_some_and(|found| found.runtime_missing) {
             return Some("it cannot reach its container runtime".to_owned());
         }
-        let why = if status.plugin_installed {
-            "see `quorate-agent status`"
-        } else {
-            "the plugin is not installed"
-        };
+        let why =
+            if status.plugin_installed { "it is not ready" } else { "the plugin is not installed" };
         (!status.ready).then(|| why.to_owned())
     });
     let lacking = of_agents(survey, |AgentStatus { replicas_known, replicas_expected, .. }| {
         (replicas_known < replicas_expected)
-            .then(|| format!("{replicas_known} of {replicas_expected}"))
+            .then(|| format!("it knows {replicas_known} of {replicas_expected}"))
     });
     let deleted = survey.agents.iter().flatten();
     let deleted =
         deleted.filter_map(|agent| Some(format!("{}: {}", node_of(agent), deletion_of(agent)?)));
+    let skipped = survey.agents.iter().flatten().filter(|agent| agent.unreported);
     check
-        .find(
-            Warning,
-            "Nodes that Kubernetes no longer has still hold addresses.",
-            "docs/operate/alerts-nodes.md#quoratenodedeleted",
-            deleted,
-        )
-        .find(
-            Warning,
-            "A recovery has skipped nodes that may use unknown addresses. Start their agents, or retire them if they are dead.",
-            "docs/operate/skipped-nodes.md",
-            survey.agents.iter().flatten().filter(|agent| agent.unreported).map(node_of),
-        )
-        .find(Warning, "Nodes hold addresses, and their agents are silent.", SILENT, silent)
-        .find(
-            Warning,
-            "Agents cannot do all of their work.",
-            "docs/operate/monitoring.md#look-at-one-node",
-            unready,
-        )
-        .find(
-            Warning,
-            "Agents have a problem with the profiles or the socket for DRANET.",
-            "docs/operate/dra-problems.md#a-pod-does-not-start",
-            of_agents(survey, |status| some(status.dra_problem.clone())),
-        )
-        .find(
-            Warning,
-            "Agents do not know all replicas.",
-            "docs/operate/alerts-nodes.md#quorateagentslackreplicas",
-            lacking,
-        )
-        .find(
-            Note,
-            "The leader is new, and these agents have not reported to it yet.",
-            SILENT,
-            awaited.into_iter().map(node_of),
-        )
+        .find(&problems::DELETED, deleted)
+        .find(&problems::SKIPPED, skipped.map(node_of))
+        .find(&problems::SILENT, silent)
+        .find(&problems::NOT_READY, unready)
+        .find(&problems::DRA, of_agents(survey, |status| some(status.dra_problem.clone())))
+        .find(&problems::LACK_REPLICAS, lacking)
+        .find(&problems::AWAITED, awaited.into_iter().map(node_of))
 }
 
 pub(super) fn spools(survey: &Survey) -> Check {
-    const PAGE: &str = "docs/operate/alerts-nodes.md#quoratereleasesstuck";
     let spools = |stuck: bool| {
         of_agents(survey, |status| {
             let Some(spool) = status.spool else {
@@ -120,9 +90,9 @@ pub(super) fn spools(survey: &Survey) -> Check {
         })
     };
     let waiting = total(survey, |status| status.spool.unwrap_or_default().entries);
-    Check::new("spools", waiting.map(|count| format!("waiting releases: {count}")))
-        .find(Warning, "Releases are stuck on nodes.", PAGE, spools(true))
-        .find(Note, "Releases wait on nodes.", PAGE, spools(false))
+    Check::new("spools", waiting.map(|_| "no release waits".to_owned()))
+        .find(&problems::RELEASES_STUCK, spools(true))
+        .find(&problems::RELEASES_WAIT, spools(false))
 }
 
 /// The nodes whose comparison with the cluster is still to come, because their agent or the leader is new.
@@ -142,29 +112,26 @@ fn differences(survey: &Survey) -> Check {
             let text = format!("nodes not compared yet: {}, such as {first}", all.len());
             Check::unknown("ledgers", &text)
         }
-        _ => Check::new(
-            "ledgers",
-            count.map(|count| format!("differences between nodes and cluster: {count}")),
-        ),
+        _ => Check::new("ledgers", count.map(|_| "nodes and cluster agree".to_owned())),
     }
 }
 
 pub(super) fn ledgers(survey: &Survey) -> Check {
-    const KEPT: &str = "docs/operate/monitoring.md#why-the-agent-keeps-an-address";
-    let counted = |number: fn(&AgentStatus) -> u64| {
-        of_agents(survey, |status| (number(status) > 0).then(|| number(status).to_string()))
+    let interfaces = |number: fn(&AgentStatus) -> u64| {
+        of_agents(survey, |status| {
+            (number(status) > 0).then(|| counted(number(status), "interface"))
+        })
     };
     let kept = |reasons: &[Keep]| {
         of_agents(survey, |status| {
             let kept = status.kept.iter().filter(|kept| {
                 kept.count > 0 && reasons.iter().any(|one| one.name() == kept.reason)
             });
-            kept.map(|kept| format!("{} {}", kept.count, kept.reason))
+            kept.map(|kept| format!("{} kept as {}", counted(kept.count, "interface"), kept.reason))
                 .reduce(|all, next| format!("{all}, {next}"))
         })
     };
     let stuck = kept(&[
-        Keep::OtherMachine,
         Keep::OtherName,
         Keep::OtherHardware,
         Keep::BootUnknown,
@@ -185,34 +152,10 @@ pub(super) fn ledgers(survey: &Survey) -> Check {
         status.incarnation_mismatch.then(|| "its new pods get no address".to_owned())
     });
     differences(survey)
-        .find(
-            Critical,
-            "Containers use addresses that the cluster does not record for them.",
-            "docs/operate/alerts-nodes.md#quorateledgerdiffers",
-            counted(|status| status.ledger_differences),
-        )
-        .find(
-            Critical,
-            "Nodes have pinned another incarnation of the cluster.",
-            "docs/operate/alerts-nodes.md#quorateincarnationmismatch",
-            mismatched,
-        )
-        .find(
-            Warning,
-            "Nodes have attachments under an earlier name.",
-            "docs/operate/alerts-nodes.md#quoratenoderenamed",
-            counted(|status| status.earlier_name_attachments),
-        )
-        .find(
-            Warning,
-            "Agents need help to decide on addresses: `quoratectl leaks` lists them.",
-            KEPT,
-            stuck,
-        )
-        .find(
-            Note,
-            "Agents keep addresses that may be unused: `quoratectl leaks` lists them.",
-            KEPT,
-            doubtful,
-        )
+        .find(&problems::UNRECORDED, interfaces(|status| status.ledger_differences))
+        .find(&problems::OTHER_INCARNATION, mismatched)
+        .find(&problems::RENAMED, interfaces(|status| status.earlier_name_attachments))
+        .find(&problems::OTHER_MACHINE, kept(&[Keep::OtherMachine]))
+        .find(&problems::UNDECIDED, stuck)
+        .find(&problems::MAYBE_UNUSED, doubtful)
 }

@@ -7,13 +7,12 @@ use quorate_proto::v1;
 use quorate_text::words::counted;
 
 use super::diagnosis::Check;
-use super::diagnosis::Severity::{Note, Warning};
+use super::problems;
 use super::survey::{Survey, name};
 use crate::limits::{KnownNodes, Unfit};
 use crate::query::placement::{former_name, group_of, groups_in_old_order, placement_of};
 use crate::view::placement::{absences, node_name};
 
-const PAGE: &str = "docs/operate/topology.md#when-no-pool-fits";
 /// A smaller subnet, such as that of a rail, is meant to be full.
 const SMALLEST_SHARED: u64 = 10;
 
@@ -25,28 +24,12 @@ fn is_nearly_all(part: u64, all: u64) -> bool {
 pub(super) fn add_to(check: Check, survey: &Survey) -> Check {
     let pools = survey.pools.as_deref().unwrap_or_default();
     let remainders = pools.iter().filter(|pool| !former_name(pool).is_empty());
+    let moving = remainders
+        .map(|pool| format!("{}: {} in use", name(pool), counted(pool.allocated, "address")));
     limits(subnets(check, survey), survey)
-        .find(
-            Note,
-            "Groups keep the order of release 0.3.0, in which a more specific pool can come later. To switch a group to \
-             the new order, give one of its pools a priority: `quoratectl pool update POOL --priority 0`.",
-            "docs/operate/upgrade.md#the-order-in-groups",
-            groups_in_old_order(pools),
-        )
-        .find(
-            Note,
-            "Pools have moved, and their old networks are still there. Restart the pods there, then run `quoratectl pool move` \
-             again. It deletes an old network once that is certain to be empty.",
-            "docs/operate/pools.md#move-a-pool",
-            remainders.map(|pool| format!("{}: {} in use", name(pool), counted(pool.allocated, "address"))),
-        )
-        .find(
-            Warning,
-            "Pods have addresses of a network that their pool does not have. If a restore has undone a move, move the pool \
-             again. Otherwise restart these pods.",
-            "docs/operate/pools.md#move-a-pool",
-            outside_their_pools(pools),
-        )
+        .find(&problems::OLD_ORDER, groups_in_old_order(pools))
+        .find(&problems::MOVING, moving)
+        .find(&problems::OUTSIDE_POOL, outside_their_pools(pools))
 }
 
 /// The networks that nodes have reported for a pool that exists, and has another one.
@@ -106,32 +89,14 @@ fn subnets(check: Check, survey: &Survey) -> Check {
             format!("{}: {} of {} addresses in use", name(pool), counts.fullest, counts.addresses)
         });
     let unclaimed = parents.filter(|(_, counts, _)| counts.unclaimed > 0);
+    let unclaimed = unclaimed.map(|(pool, counts, _)| {
+        format!("{}: {}", name(pool), counted(counts.unclaimed, "subnet"))
+    });
     check
-        .find(
-            Warning,
-            "Pools have few subnets left for new nodes.",
-            "docs/operate/alerts.md#quoratefewsubnetsleft",
-            running_out,
-        )
-        .find(
-            Warning,
-            "The subnet of a node is full or nearly full. `quoratectl pool subnets` shows which.",
-            "docs/operate/alerts.md#quoratesubnetnearlyfull",
-            full,
-        )
-        .find(
-            Note,
-            "Subnets belong to no node, but still have addresses in use. `quoratectl pool subnets` shows which.",
-            "docs/operate/restore-subnets.md#a-subnet-without-a-node",
-            unclaimed.map(|(pool, counts, _)| format!("{}: {}", name(pool), counts.unclaimed)),
-        )
-        .find(
-            Note,
-            "Nodes that may be gone have subnets. The controller releases the empty ones of deleted nodes, unless the \
-             last recovery has not heard the node. For all others, run `quoratectl node retire` if the machine is gone.",
-            "docs/operate/topology.md#nodes-that-come-and-go",
-            subnets_of_absent_nodes(survey),
-        )
+        .find(&problems::FEW_SUBNETS, running_out)
+        .find(&problems::SUBNET_FULL, full)
+        .find(&problems::SUBNETS_WITHOUT_NODE, unclaimed)
+        .find(&problems::SUBNETS_OF_ABSENT, subnets_of_absent_nodes(survey))
 }
 
 fn subnets_of_absent_nodes(survey: &Survey) -> impl Iterator<Item = String> {
@@ -148,7 +113,6 @@ fn subnets_of_absent_nodes(survey: &Survey) -> impl Iterator<Item = String> {
 }
 
 fn limits(check: Check, survey: &Survey) -> Check {
-    const UNFIT: &str = "docs/operate/topology.md#a-limit-that-fits-no-node";
     let called = survey
         .agents
         .iter()
@@ -168,15 +132,9 @@ fn limits(check: Check, survey: &Survey) -> Check {
         known.unfit(&specs).into_iter().partition(|it| it.is_mistyped);
     let text = |Unfit { pool, problem, .. }| format!("{}:{}: {problem}", pool.space, pool.name);
     check
-        .find(Warning, "Limits of pools fit no known node, and seem to be mistyped.", UNFIT, mistyped.into_iter().map(text))
-        .find(Note, "Limits of pools fit no known node. That is right if those nodes are yet to come.", UNFIT, others.into_iter().map(text))
-        .find(
-            Note,
-            "Pools depend on labels, and those of these nodes have not been set. Their pods get no address from such a \
-             pool or its group: run `quoratectl node label`.",
-            PAGE,
-            without_labels(survey),
-        )
+        .find(&problems::MISTYPED_LIMITS, mistyped.into_iter().map(text))
+        .find(&problems::UNFIT_LIMITS, others.into_iter().map(text))
+        .find(&problems::NO_LABELS, without_labels(survey))
 }
 
 fn without_labels(survey: &Survey) -> impl Iterator<Item = String> {

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_proto::reason::ADDRESS_ANSWERS;
+use quorate_proto::reason::{ADDRESS_ANSWERS, Reason};
+use quorate_proto::v1;
 use quorate_text::duration::roughly;
 
 use super::diagnosis::Check;
-use super::diagnosis::Severity::{Note, Warning};
+use super::problems;
 use super::survey::{MAX_REFUSALS, RECENT_MS, Survey, name, share_taken, shares};
+use crate::output::quote;
 use crate::query;
 use crate::query::forecast::first_full;
 
@@ -24,8 +26,6 @@ fn used_by_whereabouts(survey: &Survey) -> impl Iterator<Item = String> {
 }
 
 pub(super) fn room(survey: &Survey) -> Check {
-    const FILLING: &str = "docs/operate/alerts.md#quoratepoolfillingup";
-    const TAKEOVER: &str = "docs/operate/takeover.md#if-it-stops";
     let percent = |share: f64| format!("{}%", (share * 100.0).floor());
     let pools = || survey.pools.iter().flatten();
     let full = pools().flat_map(shares).filter(|(_, share)| *share > NEARLY_FULL);
@@ -43,7 +43,7 @@ pub(super) fn room(survey: &Survey) -> Check {
     let summary =
         survey.pools.as_ref().map(|all| match pools().map(share_taken).reduce(f64::max) {
             Some(share) => format!("{} in all; the fullest is {} taken", all.len(), percent(share)),
-            None => "none".to_owned(),
+            None => "none exists yet".to_owned(),
         });
     let handovers = |importing: bool| {
         let found = survey.handovers.iter().filter(move |one| one.importing == importing);
@@ -54,44 +54,12 @@ pub(super) fn room(survey: &Survey) -> Check {
         })
     };
     Check::new("pools", summary)
-        .find(
-            Warning,
-            "whereabouts assigns addresses of these pools outside a takeover, so two pods can get the \
-             same one. Run `quoratectl takeover`, or with --back to return the range. If both share a \
-             subnet on purpose, reserve the part of whereabouts: this warning then ends within a day.",
-            "docs/operate/diagnose.md#whereabouts-assigns-addresses-of-a-pool",
-            used_by_whereabouts(survey),
-        )
-        .find(
-            Warning,
-            "Ranges assign no address until their import is complete.",
-            TAKEOVER,
-            handovers(true),
-        )
-        .find(
-            Note,
-            "Ranges are shared with another plugin until their takeover is finished.",
-            TAKEOVER,
-            handovers(false),
-        )
-        .find(
-            Warning,
-            "Pools are full or nearly full.",
-            "docs/operate/pools.md#a-pool-is-full",
-            full,
-        )
-        .find(
-            Warning,
-            "By their trend, pools will be full within a day.",
-            FILLING,
-            filling(1..DAY_MS),
-        )
-        .find(
-            Note,
-            "By their trend, pools will be full within two weeks.",
-            FILLING,
-            filling(DAY_MS..14 * DAY_MS),
-        )
+        .find(&problems::WHEREABOUTS, used_by_whereabouts(survey))
+        .find(&problems::IMPORTING, handovers(true))
+        .find(&problems::TAKEOVER, handovers(false))
+        .find(&problems::POOLS_FULL, full)
+        .find(&problems::FULL_IN_A_DAY, filling(1..DAY_MS))
+        .find(&problems::FULL_IN_TWO_WEEKS, filling(DAY_MS..14 * DAY_MS))
 }
 
 /// Adds the pools that ADDs have skipped. A replica remembers those from the time in which it led.
@@ -99,34 +67,47 @@ pub(super) fn add_missing(check: Check, survey: &Survey) -> Check {
     let all = survey.statuses().flat_map(|status| &status.missing_pools);
     let missing =
         BTreeSet::from_iter(all.map(|it| format!("{}, in network {}", it.pool, it.network)));
-    let text = "Networks name pools that do not exist, so their pods get addresses of the next pool. Create the pool, or \
-                correct the network: this warning then ends within a day.";
-    check.find(Warning, text, "docs/operate/pools.md#drain-a-pool", missing)
+    check.find(&problems::MISSING_POOLS, missing)
 }
 
 pub(super) fn refusals(survey: &Survey) -> Check {
-    let mut causes = BTreeMap::new();
-    for event in survey.refusals.iter().flatten() {
-        let reason = event.refused.as_ref().map_or("", |refused| &refused.reason);
-        causes.entry((reason, event.pools.join(", "))).or_insert((0, event)).0 += 1;
-    }
     // The first two came late, and no pod waits for them. The check of the probes has the third.
-    causes.retain(|(reason, _), _| !["FENCED", "SUPERSEDED", ADDRESS_ANSWERS].contains(reason));
-    let causes = causes.into_iter().map(|((reason, pools), (count, newest))| {
-        let pod = newest.pod.as_ref().filter(|pod| !pod.name.is_empty());
-        let advice =
-            pod.map(|pod| format!("; `quoratectl explain {}/{}`", pod.namespace, pod.name));
+    let counts =
+        |event: &&v1::Event| !["FENCED", "SUPERSEDED", ADDRESS_ANSWERS].contains(&reason_of(event));
+    let is_recovering = survey.statuses().any(|status| status.recovering);
+    let is_past =
+        |event: &&v1::Event| !is_recovering && reason_of(event) == Reason::Recovering.as_str();
+    let (past, present): (Vec<_>, Vec<_>) =
+        survey.refusals.iter().flatten().filter(counts).partition(is_past);
+    let newest = present.iter().find_map(|event| pod_of(event));
+    let explain = newest.map(|pod| format!("quoratectl explain {}", quote(&pod)));
+    let summary = format!("no pod was refused in the last {}", roughly(RECENT_MS));
+    Check::new("refusals", survey.refusals.as_ref().map(|_| summary))
+        .find_with_command(&problems::REFUSALS, by_cause(&present, survey), explain)
+        .find(&problems::RECOVERY_REFUSALS, by_cause(&past, survey))
+}
+
+/// One line for each reason and list of pools. The newest event comes first.
+fn by_cause(events: &[&v1::Event], survey: &Survey) -> Vec<String> {
+    let mut causes = BTreeMap::new();
+    for event in events {
+        causes.entry((reason_of(event), event.pools.join(", "))).or_insert((0, event)).0 += 1;
+    }
+    let is_cut = survey.refusals.as_ref().is_some_and(|all| all.len() == MAX_REFUSALS);
+    let more = if is_cut { " or more" } else { "" };
+    let lines = causes.into_iter().map(|((reason, pools), (count, newest))| {
         let pools = if pools.is_empty() { pools } else { format!(" in {pools}") };
-        format!("{count} with {reason}{pools}{}", advice.unwrap_or_default())
+        let pod = pod_of(newest).map(|pod| format!(", the last for {pod}")).unwrap_or_default();
+        format!("{count}{more} with {reason}{pools}{pod}")
     });
-    let summary = survey.refusals.as_ref().map(|all| {
-        let more = if all.len() == MAX_REFUSALS { " or more" } else { "" };
-        format!("{}{more} in the last {}", all.len(), roughly(RECENT_MS))
-    });
-    Check::new("refusals", summary).find(
-        Warning,
-        "ADDs were refused lately.",
-        "docs/operate/index.md#a-pod-gets-no-address",
-        causes,
-    )
+    lines.collect()
+}
+
+fn reason_of(event: &v1::Event) -> &str {
+    event.refused.as_ref().map_or("", |refused| &refused.reason)
+}
+
+fn pod_of(event: &v1::Event) -> Option<String> {
+    let pod = event.pod.as_ref().filter(|pod| !pod.name.is_empty())?;
+    Some(format!("{}/{}", pod.namespace, pod.name))
 }

@@ -8,7 +8,7 @@ use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 
 use super::diagnosis::Check;
-use super::diagnosis::Severity::{Note, Warning};
+use super::problems;
 use super::survey::Survey;
 use crate::view::parts::NodeName;
 
@@ -35,27 +35,10 @@ pub(super) fn check(survey: &Survey) -> Option<Check> {
     };
     let unreserved = unreserved(survey);
     let is_shown = !devices.is_empty() || !unreserved.is_empty();
-    let summary = format!("addresses that other devices use: {}", survey.answered.len());
-    let check = Check::new("probes", Some(summary))
-        .find(
-            Warning,
-            "A device answers for so many addresses that no more are reserved for it. It may be a router with proxy ARP.",
-            "docs/operate/probe.md#a-router-answers-for-every-address",
-            subjects(true),
-        )
-        .find(
-            Warning,
-            "ADDs have failed lately for addresses that probes could not reserve, so pods may still be waiting.",
-            "docs/operate/probe.md#an-address-is-not-reserved",
-            unreserved,
-        )
-        .find(
-            Note,
-            "Probes have reserved addresses that other devices use. Once a device is gone, run \
-             `quoratectl reservation delete --mac MAC`.",
-            "docs/operate/probe.md#a-device-was-found",
-            subjects(false),
-        );
+    let check = Check::new("probes", None)
+        .find(&problems::PROXY_ARP, subjects(true))
+        .find(&problems::NOT_RESERVED, unreserved)
+        .find(&problems::DEVICES, subjects(false));
     is_shown.then_some(check)
 }
 

@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 
 use quorate_proto::v1::{self, GetStatusResponse};
 use quorate_text::duration::roughly;
+use tonic::Code;
 
 use super::diagnosis::Check;
-use super::diagnosis::Severity::{Critical, Note, Warning};
 use super::nodes::of_agents;
+use super::problems;
 use super::survey::Survey;
+use crate::error::Error;
 use crate::replicas::progress;
+use crate::view::cluster::ClusterError;
 use crate::view::findings::node_of;
 
 /// A busy follower is behind by far fewer log entries.
@@ -37,7 +40,12 @@ fn of_members(survey: &Survey, detail: impl Fn(&v1::Member) -> Option<String>) -
 /// Replicas that do not answer, lag behind, or have no part in the cluster.
 fn absent(survey: &Survey) -> Vec<String> {
     let unreachable = survey.replicas.iter().filter_map(|(endpoint, answer)| {
-        Some(format!("{}: {}", endpoint.name, answer.as_ref().err()?.message))
+        let error = answer.as_ref().err()?;
+        let why = match error.code {
+            Code::Unauthenticated => "no connection, because of a certificate",
+            _ => &error.message,
+        };
+        Some(format!("{}: {why}", endpoint.name))
     });
     let committed = survey.statuses().map(|status| status.committed_index).max().unwrap_or(0);
     let missing = of_members(survey, |member| {
@@ -50,6 +58,7 @@ fn absent(survey: &Survey) -> Vec<String> {
         "leader" | "follower" | "learner" | "disputed" => None,
         "joining" => Some(format!("joining, waits for {}", status.waits_for)),
         "unborn" => Some("has no data".to_owned()),
+        "candidate" => Some("finds no majority to elect a leader".to_owned()),
         role => Some(role.to_owned()),
     });
     unreachable.chain(missing).chain(idle).collect()
@@ -89,13 +98,35 @@ fn unasked(survey: &Survey) -> Vec<String> {
     })
 }
 
+/// The check `replicas`, with one finding about the replicas that are missing. Its text depends on the cause.
+fn presence(survey: &Survey) -> Check {
+    let verdict = survey.cluster().verdict();
+    let problem = match verdict.as_ref().err().and_then(Error::of_part) {
+        None => &problems::MISSING,
+        Some(ClusterError::NoLeader(..) | ClusterError::Waits(..)) => &problems::NO_LEADER,
+        Some(ClusterError::DisksLost { .. }) => &problems::DISKS_LOST,
+        Some(ClusterError::Unborn) => &problems::EMPTY,
+        Some(ClusterError::Unreachable(_)) => &problems::NO_ANSWER,
+        Some(ClusterError::Refused(..)) => &problems::REFUSED,
+        // The check of the certificates has the finding.
+        Some(ClusterError::Certificates(..)) => {
+            return Check::unknown("replicas", "no connection, because of a certificate");
+        }
+    };
+    let answering = format!("{} of {} answer", survey.statuses().count(), survey.replicas.len());
+    let mut subjects = absent(survey);
+    if subjects.is_empty() && verdict.is_err() {
+        subjects.push(answering.clone());
+    }
+    Check::new("replicas", Some(answering)).find(problem, subjects)
+}
+
 pub(super) fn members(survey: &Survey) -> Check {
-    let leaderless = survey.cluster().verdict().err().map(|error| error.to_string());
-    let recovering = survey
-        .statuses()
-        .any(|status| status.recovering)
-        .then(|| "run `quoratectl recover`, unless the controller is at work".to_owned());
-    let recovering = survey.reports.iter().map(progress).chain(recovering);
+    let is_recovering = survey.statuses().any(|status| status.recovering);
+    let reports = survey
+        .reports
+        .as_ref()
+        .map_or("the reports of the nodes were not read".to_owned(), progress);
     let clocks = of_replicas(survey, |status| {
         let error = status
             .wall_ms
@@ -105,62 +136,16 @@ pub(super) fn members(survey: &Survey) -> Check {
     });
     let voters = of_members(survey, |member| member.voter.then(|| "voter".to_owned()));
     let too_few = if voters.len() < 3 { voters } else { Vec::new() };
-    Check::new(
-        "replicas",
-        Some(format!("{} of {} answer", survey.statuses().count(), survey.replicas.len())),
-    )
-    .find(
-        Critical,
-        "No leader answers. Without one, new pods get no address.",
-        "docs/operate/replicas.md#no-majority-answers",
-        leaderless,
-    )
-    .find(
-        Critical,
-        "Replicas have different data.",
-        "docs/operate/replicas.md#replicas-disagree-about-the-data",
-        differing(survey),
-    )
-    .find(
-        Critical,
-        "The cluster is recovering, and assigns no new address.",
-        "docs/operate/backup-and-recovery.md#finish-the-recovery",
-        recovering,
-    )
-    .find(
-        Warning,
-        "Replicas are missing or do not take part.",
-        "docs/operate/alerts.md#quoratereplicamissing",
-        absent(survey),
-    )
-    .find(
-        Warning,
-        "Calls failed, so some checks are incomplete.",
-        "docs/operate/connect.md",
-        survey.failures.clone(),
-    )
-    .find(
-        Warning,
-        "Clocks differ from that of this machine.",
-        "docs/operate/diagnose.md#is-all-well",
-        clocks,
-    )
-    .find(
-        Note,
-        "Members are not in --endpoints, so their disks and certificates were not checked.",
-        "docs/operate/connect.md",
-        unasked(survey),
-    )
-    .find(
-        Note,
-        "With fewer than three voters, the loss of one stops new addresses.",
-        "docs/operate/replicas.md",
-        too_few,
-    )
+    presence(survey)
+        .find(&problems::DIFFERENT_DATA, differing(survey))
+        .find(&problems::RECOVERING, is_recovering.then_some(reports))
+        .find(&problems::CALLS_FAILED, survey.failures.clone())
+        .find(&problems::CLOCKS, clocks)
+        .find(&problems::NOT_ASKED, unasked(survey))
+        .find(&problems::FEW_VOTERS, too_few)
 }
 
 pub(super) fn versions(survey: &Survey) -> Check {
-    const PAGE: &str = "docs/operate/upgrade.md";
     let releases: BTreeSet<&String> = survey.statuses().map(|status| &status.version).collect();
     let version =
         survey.statuses().map(|status| status.cluster_version).max().filter(|version| *version > 0);
@@ -176,10 +161,10 @@ pub(super) fn versions(survey: &Survey) -> Check {
     });
     let old = of_replicas(survey, |status| (status.wall_ms == 0).then(|| status.version.clone()));
     Check::new("versions", version.map(|version| format!("cluster version {version}")))
-        .find(Warning, "Replicas run different releases.", PAGE, mixed)
-        .find(Note, "`quoratectl cluster upgrade` would enable new features.", PAGE, pending)
-        .find(Note, "Nodes run another release than the replicas.", PAGE, nodes)
-        .find(Note, "Replicas are too old for some of the checks.", PAGE, old)
+        .find(&problems::MIXED_RELEASES, mixed)
+        .find(&problems::UPGRADE_PENDING, pending)
+        .find(&problems::NODE_RELEASES, nodes)
+        .find(&problems::OLD_REPLICAS, old)
 }
 
 pub(super) fn disks(survey: &Survey) -> Check {
@@ -190,16 +175,11 @@ pub(super) fn disks(survey: &Survey) -> Check {
             format!("{} MiB free; it needs {} MiB", free_bytes >> 20, min_free_bytes >> 20)
         })
     });
-    Check::new("disks", least.map(|bytes| format!("at least {} MiB free", bytes >> 20))).find(
-        Warning,
-        "Disks are nearly full.",
-        "docs/operate/replicas.md#a-disk-is-full",
-        short,
-    )
+    Check::new("disks", least.map(|bytes| format!("at least {} MiB free", bytes >> 20)))
+        .find(&problems::DISKS_FULL, short)
 }
 
 pub(super) fn backups(survey: &Survey) -> Check {
-    const PAGE: &str = "docs/operate/alerts.md#quoratebackuptooold";
     let Some(newest) = survey.statuses().max_by_key(|status| status.last_backup_wall_ms) else {
         return Check::new("backups", None);
     };
@@ -211,11 +191,11 @@ pub(super) fn backups(survey: &Survey) -> Check {
     let age_ms = since(newest.last_backup_wall_ms);
     let summary = match age_ms {
         Some(age_ms) => format!("the newest is {} old", roughly(age_ms)),
-        None if max_ms > 0 => "none is stored yet".to_owned(),
+        None if max_ms > 0 => "the first one is not due yet".to_owned(),
         None if (1..3).contains(&newest.cluster_version) => {
-            "their age is known from cluster version 3 on".to_owned()
+            "not watched below cluster version 3".to_owned()
         }
-        None => "none is scheduled".to_owned(),
+        None => "no schedule is set, so none is overdue".to_owned(),
     };
     // The first one has had at least as much time as the leader has led.
     let led_ms = survey.statuses().filter_map(|status| since(status.leads_since_wall_ms)).max();
@@ -228,7 +208,7 @@ pub(super) fn backups(survey: &Survey) -> Check {
             last.unwrap_or_default()
         )
     });
-    Check::new("backups", Some(summary)).find(Warning, "A backup is overdue.", PAGE, late)
+    Check::new("backups", Some(summary)).find(&problems::BACKUP_OVERDUE, late)
 }
 
 pub(super) fn certificates(survey: &Survey) -> Check {
@@ -243,7 +223,18 @@ pub(super) fn certificates(survey: &Survey) -> Check {
     let all = replicas.chain(nodes).chain([("yours".to_owned(), survey.own_certificate_expires_s)]);
     let all: Vec<(String, u64)> =
         all.filter_map(|(name, end_s)| Some((name, left_ms(end_s)?))).collect();
-    let expired = all.iter().filter(|(_, left)| *left == 0).map(|(name, _)| name.clone());
+    let mut expired =
+        Vec::from_iter(all.iter().filter(|(_, left)| *left == 0).map(|(name, _)| name.clone()));
+    let mut unusable = Vec::new();
+    for (endpoint, answer) in &survey.replicas {
+        match answer {
+            Err(error) if error.has_expired_server() => expired.push(endpoint.name.clone()),
+            Err(error) if error.code == Code::Unauthenticated => {
+                unusable.push(format!("{}: {}", endpoint.name, error.message));
+            }
+            _ => {}
+        }
+    }
     let soon = all.iter().filter(|(_, left)| (1..RENEW_BEFORE_MS).contains(left));
     let soon = soon.map(|(name, left)| format!("{name}: {} left", roughly(*left)));
     let authority =
@@ -251,7 +242,7 @@ pub(super) fn certificates(survey: &Survey) -> Check {
     let first = all.iter().map(|(_, left)| *left).chain(authority).min();
     let summary = first.map_or_else(
         || "TLS is off".to_owned(),
-        |left| format!("the first ends in {}", roughly(left)),
+        |left| format!("the first expires in {}", roughly(left)),
     );
     let authority = authority
         .filter(|left| *left < RENEW_BEFORE_MS)
@@ -260,17 +251,8 @@ pub(super) fn certificates(survey: &Survey) -> Check {
         "certificates",
         survey.statuses().any(|status| status.wall_ms > 0).then_some(summary),
     )
-    .find(Critical, "Certificates have expired.", "docs/operate/certificates.md#renew", expired)
-    .find(
-        Warning,
-        "Certificates expire within 30 days.",
-        "docs/operate/certificates.md#renew",
-        soon,
-    )
-    .find(
-        Warning,
-        "The certificate authority expires within 30 days.",
-        "docs/operate/certificates.md#a-key-was-stolen-or-the-authority-ends",
-        authority,
-    )
+    .find(&problems::EXPIRED, expired)
+    .find(&problems::EXPIRING, soon)
+    .find(&problems::AUTHORITY_EXPIRING, authority)
+    .find(&problems::UNUSABLE, unusable)
 }

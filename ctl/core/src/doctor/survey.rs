@@ -1,6 +1,6 @@
 //! Reads what `doctor` judges. A part that cannot be read does not stop the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use futures::future::join;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -16,6 +16,7 @@ use crate::session::Session;
 use crate::time;
 use crate::view::cluster::ClusterStatus;
 use crate::view::duplicate::Duplicates;
+use crate::view::findings::OUTDATED_MS;
 use crate::view::parts::range_name;
 use crate::view::placement::absence;
 
@@ -168,6 +169,13 @@ impl Survey {
     /// The statuses of the replicas that answer.
     pub fn statuses(&self) -> impl Iterator<Item = &v1::GetStatusResponse> {
         self.replicas.iter().filter_map(|(_, answer)| answer.as_ref().ok())
+    }
+
+    /// The nodes whose agents have reported in the last minutes.
+    pub fn reporting_nodes(&self) -> HashSet<&v1::Node> {
+        let agents = self.agents.iter().flatten();
+        let reporting = agents.filter(|agent| agent.status.is_some() && agent.age_ms < OUTDATED_MS);
+        reporting.filter_map(|agent| agent.node.as_ref()).collect()
     }
 
     async fn read_labels(&mut self, session: &Session) {

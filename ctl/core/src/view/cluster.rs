@@ -50,7 +50,7 @@ pub enum ClusterError {
     /// No replica answers, and some handshakes fail because of a certificate.
     #[error(
         "{0} of {1} replicas cannot be used because of a certificate, theirs or yours. The line of each replica says \
-         which one, and docs/operate/certificates.md in the manual how to renew it"
+         which one, and what to do"
     )]
     Certificates(usize, usize),
     /// Replicas answer, and refuse to show their status to this certificate.

@@ -1,5 +1,6 @@
 //! Addresses that several running pods have.
 
+use std::collections::HashSet;
 use std::net::IpAddr;
 
 use quorate_proto::v1;
@@ -41,6 +42,19 @@ pub fn to_delete<'a>(
     users: impl IntoIterator<Item = &'a v1::AddressUser>,
 ) -> Option<&'a v1::AddressUser> {
     users.into_iter().filter(|user| !user.only_in_backup).skip(1).last()
+}
+
+/// Why a pod may have ended, given the nodes whose agents report. The leader counts an owner as running until its agent
+/// reports that it has stopped.
+pub fn doubt_about(user: &v1::AddressUser, reporting: &HashSet<&v1::Node>) -> Option<&'static str> {
+    let node = user.attachment.as_ref().and_then(|attachment| attachment.node.as_ref());
+    if user.only_in_backup {
+        Some("only in the backup")
+    } else if node.is_some_and(|node| reporting.contains(node)) {
+        None
+    } else {
+        Some("no report of its agent")
+    }
 }
 
 /// A running container, and an address that it has.

@@ -63,14 +63,22 @@ impl Default for Health {
             watches: Mutex::default(),
             tasks: Mutex::default(),
             unready: Mutex::default(),
-            watching: add(all, "watching", "1 if it has a current listing of that kind"),
+            watching: add(
+                all,
+                "watching",
+                "1 if the controller has a current listing of that kind",
+            ),
             rounds: add(all, "rounds", "Rounds of each task, by their result"),
             succeeded: add(
                 all,
                 "last_success_timestamp_seconds",
                 "When a round of the task last succeeded",
             ),
-            changes: add(all, "changes", "What it has changed in Quorate and Kubernetes"),
+            changes: add(
+                all,
+                "changes",
+                "What the controller has changed in Quorate and Kubernetes",
+            ),
             objects: add(all, "objects", "Objects, by their condition Ready"),
             services: add(
                 all,

@@ -38,7 +38,8 @@ const FIXED: &[&str] = &[
     "version",
 ];
 /// Keys of sentences.
-const PROSE: &[&str] = &["arguments", "error", "errors", "message", "subjects", "waitsFor"];
+const PROSE: &[&str] =
+    &["arguments", "command", "error", "errors", "message", "subjects", "waitsFor"];
 /// Stands for words that were dropped.
 const DROPPED: &str = "…";
 

@@ -37,7 +37,7 @@ async fn only_the_oldest_backups_of_the_same_cluster_are_deleted() {
     site.expect("backup rotate missing", 1, "missing: no such folder");
     site.expect("backup s3://bucket/file", 2, "backup rotate");
     site.expect("backup fetch kept file", 1, "has no backups");
-    assert_eq!(check(&site)["summary"], "none is stored yet");
+    assert_eq!(check(&site)["summary"], "the first one is not due yet");
     fs::write(kept.join("quorate-by-hand.backup"), "mine").unwrap();
     site.expect("backup rotate kept --keep 2", 0, "");
     let first = names(&site).remove(0);
@@ -88,7 +88,7 @@ async fn a_backup_is_kept_also_if_the_cluster_cannot_note_it_yet() {
     let site = site(&format!("--rehearse-upgrade=-{}", quorate_state::VERSION - 2)).await;
     site.expect("backup rotate kept", 0, "only after `quoratectl cluster upgrade`");
     assert_eq!(names(&site).len(), 1);
-    assert_eq!(check(&site)["summary"], "their age is known from cluster version 3 on");
+    assert_eq!(check(&site)["summary"], "not watched below cluster version 3");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -98,7 +98,7 @@ async fn backups_of_the_settings_are_counted_and_fetched_apart() {
     site.expect("backup rotate kept --follow", 2, "--settings");
     site.expect("backup rotate missing --settings --follow", 1, "missing: no such folder");
     site.expect("backup rotate kept --settings", 0, "");
-    assert_eq!(check(&site)["summary"], "none is stored yet");
+    assert_eq!(check(&site)["summary"], "the first one is not due yet");
     site.expect("backup fetch kept file", 1, "add --settings");
     let first = names(&site).remove(0);
     site.expect("backup rotate kept --keep 1", 0, "");

@@ -200,6 +200,12 @@ async fn two_pods_on_one_address_are_named_everywhere() -> Result<()> {
         let banner = banner.split(end).next().unwrap_or_default();
         assert!(banner.contains("/secret-a") && banner.contains("/&lt;b&gt;`secret`"), "{page}");
     }
+    let (_, overview) = console.get("").await?;
+    let table =
+        overview.split("id=\"wrong\"").nth(1).and_then(|rest| rest.split("</table>").next());
+    for part in ["href=\"address?", "href=\"pod?", "href=\"node?", "delete this pod"] {
+        assert!(table.is_some_and(|table| table.contains(part)), "{part}: {overview}");
+    }
     assert!(!console.get("address?address=10.1.0.2").await?.1.contains("running pods"));
 
     ok(&cluster, "support-bundle hidden --anonymize");
@@ -225,7 +231,7 @@ async fn addresses_of_whereabouts_in_a_pool_call_for_a_takeover() -> Result<()> 
     let finding = pools()["findings"][0].take();
     assert!(finding["severity"] == "warning" && finding.to_string().contains("default:a"));
     let console = Console::start(&cluster, &["--no-browser"]).await?;
-    assert!(console.get("").await?.1.contains("<code>quoratectl takeover</code>"));
+    assert!(console.get("").await?.1.contains("#whereabouts-assigns-addresses-of-a-pool"));
 
     let handover =
         v1::Handover { cidr: "10.1.0.0/24".into(), returned: true, ..Default::default() };

@@ -363,8 +363,10 @@ async fn doctor_and_console_name_the_command_and_show_the_progress() -> Result<(
     let console = Console::start(cluster, &["--no-browser"]).await?;
     let both_say = async |part: &str| {
         let doctor = String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?;
-        for text in [doctor, console.get("").await?.1] {
-            ensure!(text.contains(part) && text.contains("quoratectl recover"), "{text}");
+        let page = console.get("").await?.1;
+        for (text, command) in [(doctor, "run: quoratectl recover"), (page, "<span>recover</span>")]
+        {
+            ensure!(text.contains(part) && text.contains(command), "{text}");
         }
         Ok(())
     };

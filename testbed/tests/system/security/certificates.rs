@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1;
-use quorate_testbed::certificates::{Authority, Files, replace};
+use quorate_testbed::certificates::{Authority, Files, Leaf, replace};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
 use quorate_testbed::requests::{allocate, attachment};
-use quorate_testbed::wait::{until, until_true};
+use quorate_testbed::wait::{until, until_contains, until_true};
 
 use super::connect;
 
@@ -166,7 +166,7 @@ async fn a_replica_does_not_start_with_a_wrong_certificate_and_names_the_right_o
     let authority = cluster.authority()?;
     let own = "quorate://peer/quorate-0";
     let cases = [
-        (authority.expired(own), ["expired at 2020-02-01", "issue a new one"]),
+        (authority.expired(own), ["expired at 2020-02-01", "quoratectl certs renew"]),
         (authority.named("quorate://peer/quorate-1"), ["quorate-1", "peer/quorate-0"]),
         (authority.named("quorate://node/*"), ["quorate://node/*", "peer"]),
         (Authority::new().named(own), ["not signed by a CA in", "issue a new certificate"]),
@@ -249,4 +249,23 @@ async fn doctor_blames_a_certificate_that_it_cannot_accept() -> Result<()> {
     let said = String::from_utf8(doctor.output()?.stdout)?;
     ensure!(said.contains("fail because of a certificate"), "{said}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_advice_of_doctor_ends_an_outage_by_expired_certificates() -> Result<()> {
+    let cluster = secure(1, true).await?;
+    let (files, folder) = (cluster.replica_files(0)?, cluster.folder().join("certificates"));
+    // A replica loads only valid certificates, so this one has to expire while it is in use.
+    files.replace(&cluster.authority()?.sign(&Leaf {
+        uris: &["quorate://peer/quorate-0"],
+        valid: (-60, 8),
+        ..Leaf::default()
+    }))?;
+    let doctor =
+        || anyhow::Ok(String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?);
+    let finding =
+        "critical: Certificates have expired.\n  - quorate-0\n  run: quoratectl certs renew";
+    until_contains(finding, async || doctor()).await?;
+    cluster.ctl_line(&format!("certs renew --days 100 --dir {}", folder.display()))?;
+    until_contains("the first expires in 99d", async || doctor()).await
 }
