@@ -290,7 +290,10 @@ fn names_both(now: &Scrape, other: &str) -> bool {
 }
 
 pub(crate) async fn the_cluster_is_replaced(quorate: &mut Installation) -> Result<()> {
+    // The replicas refuse `--fresh` once a node with pods has called them.
+    quorate.agent = None;
     lose_all_disks(quorate, "cluster init --fresh").await?;
+    quorate.start_agent(NODE, &quorate.cluster.endpoints())?;
     let signs = ["node_incarnation_mismatch", "node_ledger_differences"];
     quorate.record_two_leaders(|now| signs.iter().all(|sign| now.sum(sign) > 0.0)).await
 }
