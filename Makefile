@@ -6,6 +6,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup run console test build plugin verify fix bench bench-fleet bench-million bench-enrol bench-shim burst e2e validate-deploy check-all
+.PHONY: book manual
 .PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes e2e-vlans takeover test-long instructions
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
@@ -58,6 +59,15 @@ test-long: ## Run all tests, also the long ones, and try many random cases (CASE
 verify: ## Check format, lints, documents, licences and security advisories (NO_ADVISORIES=1 does not download these)
 	@scripts/setup.sh verify
 	@scripts/verify.sh
+
+book: ## Build the manual as a site in target/book, and check its links
+	@scripts/setup.sh book
+	@scripts/book.sh
+
+# The tests that check these parts also write them. That of the controller's metrics needs Kubernetes.
+manual: ## Write the generated parts of the manual: the reference, and the output of commands; needs root
+	@scripts/setup.sh kubernetes
+	@QUORATE_WRITE_MANUAL=1 $(MAKE) --no-print-directory test ARGS="-- the_manual_has runbook:: two_controllers_make"
 
 check-all: ## Run every check that .ci/run leaves out; needs root and hours (ARGS="sim e2e")
 	@scripts/check-all.sh $(ARGS)

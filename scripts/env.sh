@@ -15,7 +15,7 @@ case ":$PATH:" in
 esac
 # Where scripts/setup.sh installs programs that Debian lacks, such as Helm and Kubernetes.
 QUORATE_TOOLS="${XDG_CACHE_HOME:-$HOME/.cache}/quorate/tools"
-for quorate_tool in helm kubernetes minio coredns release actionlint cargo-deny python nextest; do
+for quorate_tool in helm kubernetes minio coredns release actionlint cargo-deny python nextest book; do
   case ":$PATH:" in
     *":$QUORATE_TOOLS/$quorate_tool/bin:"*) ;;
     *) PATH="$QUORATE_TOOLS/$quorate_tool/bin:$PATH" ;;

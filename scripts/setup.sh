@@ -18,6 +18,7 @@
 #   scripts/setup.sh instructions  also valgrind, for `make instructions`
 #   scripts/setup.sh lint      also rustfmt, clippy, shellcheck and actionlint
 #   scripts/setup.sh python    also ruff and mypy
+#   scripts/setup.sh book      only mdBook and lychee, for `make book`
 #   scripts/setup.sh verify    also cargo-deny, for `make verify`
 #
 # It can be repeated, and prints nothing if nothing is missing. Installing needs root; for other users it prints the command
@@ -211,6 +212,10 @@ unpack_newest() (
 )
 
 level="${1:-}"
+if [ "$level" = book ]; then
+  { have mdbook && have lychee; } || conda_install book mdbook=0.5 lychee=0.23
+  exit 0
+fi
 packages="$(
   missing_packages
   case "$level" in

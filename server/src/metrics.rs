@@ -132,7 +132,7 @@ fn encode_backup_and_healing(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -
         ("backup_last_timestamp_seconds", "When the last backup was stored; 0 if none was", last_s),
         (
             "backup_max_age_seconds",
-            "How old it may get; 0 if none is expected",
+            "How old the last backup may get; 0 if none is expected",
             edge.backup_max_age_s(),
         ),
         (

@@ -15,6 +15,7 @@
 //! - [`allocated`]: the addresses that are allocated.
 //! - [`console`]: a running console; [`demo`]: a cluster to show in it, whose past is played with a [`clock`].
 //! - [`http`]: what a probe or a scraper asks.
+//! - [`manual`]: keeps the generated parts of the manual up to date.
 //! - [`process`], [`ports`], [`binaries`], [`wait`]: what these are made of.
 //! - [`latency`], [`program`]: percentiles, output and signals, for the programs that use this crate.
 
@@ -34,6 +35,7 @@ pub mod http;
 pub mod kubelet;
 pub mod kubernetes;
 pub mod latency;
+pub mod manual;
 pub mod plugin;
 pub mod ports;
 pub mod process;

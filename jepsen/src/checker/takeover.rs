@@ -69,6 +69,9 @@ pub fn check(subject: Subject<'_>) -> Verdict {
 }
 
 /// Judges two sandboxes that ran with one address at the same time.
+///
+/// A new pod may get a running pod's address in a window of G13, which the agents' recorded rounds give. whereabouts may
+/// assign an address of Quorate after a change of `type` without a takeover, after a restore, or after old volumes.
 fn duplicate(facts: &Facts<'_>, first: &Sandbox<'_>, second: &Sandbox<'_>) -> Option<Finding> {
     let is_orderly = facts.is_orderly(second.owner.network(), second.from);
     let (guarantee, is_excluded) = match (first.plugin, second.plugin) {
@@ -116,6 +119,7 @@ fn taken_from_guest(
 }
 
 /// Finds a running pod whose address from Quorate belongs only to a launcher pod, as it may in a backup.
+/// After old volumes, that is allowed.
 fn given_to_guest(
     facts: &Facts<'_>,
     survey: &Operation,

@@ -78,10 +78,14 @@ impl Calls {
             request_seconds: Family::new_with_constructor(buckets),
             in_flight: watch::Sender::new(0),
         };
-        registry.register("calls", "gRPC calls by method and code", calls.total.clone());
+        registry.register(
+            "calls",
+            "gRPC calls by method and code. A forwarded call counts on both replicas",
+            calls.total.clone(),
+        );
         registry.register_with_unit(
             "call_duration",
-            "Duration of gRPC calls",
+            "Duration of gRPC calls. A forwarded call counts on both replicas",
             Unit::Seconds,
             calls.seconds.clone(),
         );

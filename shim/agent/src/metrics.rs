@@ -443,7 +443,23 @@ impl Collector for OnDisk {
 
 #[cfg(test)]
 mod tests {
+    use quorate_testbed::manual;
+
     use super::{MAX_CALL_LABELS, Metrics, Notice, StateDir};
+
+    #[test]
+    fn the_manual_has_every_metric_of_the_agent() {
+        let folder = tempfile::tempdir().unwrap();
+        let metrics = Metrics::new(&StateDir::new(folder.path()));
+        metrics.count_call(&Notice { verb: "ADD".into(), ..Notice::default() });
+        metrics.count_dra_call("prepare", 200);
+        let table = manual::metrics_table(
+            &metrics.text().unwrap(),
+            |name| name.starts_with("quorate_"),
+            &[],
+        );
+        manual::keep_generated("operate/metrics.md", "agent", &table.unwrap()).unwrap();
+    }
 
     #[test]
     fn the_number_of_call_series_is_bounded() {

@@ -124,6 +124,7 @@ fn must_be_listed(facts: &Facts<'_>, claim: &Sandbox<'_>, survey: &Operation) ->
         && !facts.may_forget(claim.owner.network(), survey.began, end_of(survey))
 }
 
+/// After old volumes, a prepared claim need not keep its addresses.
 fn has_old_volumes(facts: &Facts<'_>, operation: &Operation) -> bool {
     facts.losses_before(end_of(operation)).any(|loss| loss.is_silent)
 }

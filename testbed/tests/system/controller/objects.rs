@@ -1,13 +1,11 @@
 //! Pools and reservations as objects.
 
-use std::collections::BTreeSet;
-
 use anyhow::{Result, ensure};
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::process::Signal;
 use quorate_testbed::wait::{until_contains, until_true};
-use quorate_testbed::{http, requests};
+use quorate_testbed::{http, manual, requests};
 use serde_json::json;
 
 use super::site::Site;
@@ -161,13 +159,8 @@ async fn nothing_is_written_at_rest(site: &Site) -> Result<()> {
 
 async fn the_manual_has_all_metrics(site: &Site) -> Result<()> {
     let (_, page) = http::get(&site.controllers[0].1, "/metrics").await?;
-    let series = page.lines().filter_map(|line| line.strip_prefix("quorate_controller_"));
-    let real = BTreeSet::from_iter(series.filter_map(|line| line.split(['{', ' ']).next()));
-    let manual = std::fs::read_to_string("../docs/operate/controller.md")?;
-    let rows = manual.lines().skip_while(|line| !line.starts_with("| name | labels"));
-    let cells = rows.filter_map(|row| row.split('|').nth(1));
-    assert_eq!(real, cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect());
-    Ok(())
+    let table = manual::metrics_table(&page, |name| name.starts_with("quorate_"), &[])?;
+    manual::keep_generated("operate/metrics.md", "controller", &table)
 }
 
 async fn a_reservation_without_a_pool_says_so(site: &Site) -> Result<()> {

@@ -43,7 +43,7 @@ fn documents() -> Vec<(PathBuf, String)> {
 }
 
 /// The lines of a document that are not in fenced blocks.
-fn prose(document: &str) -> Vec<&str> {
+pub(super) fn prose(document: &str) -> Vec<&str> {
     let mut fenced = false;
     let lines = document.lines().filter(|line| {
         let fence = line.trim_start().starts_with("```");
@@ -128,14 +128,20 @@ fn missing_items(document: &str, root: &Path) -> Vec<String> {
     missing
 }
 
-/// The names under which links reach the headings of a document.
+/// The headings of a document, each after the name under which links reach it.
+pub(super) fn headings(document: &str) -> Vec<(String, &str)> {
+    let kept = |c: &char| c.is_alphanumeric() || "-_".contains(*c);
+    let anchor =
+        |heading: &str| heading.to_lowercase().replace(' ', "-").chars().filter(kept).collect();
+    let lines = prose(document).into_iter().filter(|line| line.starts_with('#'));
+    lines
+        .map(|line| line.trim_start_matches('#').trim())
+        .map(|heading| (anchor(heading), heading))
+        .collect()
+}
+
 fn anchors(document: &str) -> BTreeSet<String> {
-    let kept = |c: char| c.is_alphanumeric() || "-_".contains(c);
-    let anchor = |line: &str| {
-        let heading = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
-        heading.chars().filter(|c| kept(*c)).collect()
-    };
-    prose(document).into_iter().filter(|line| line.starts_with('#')).map(anchor).collect()
+    headings(document).into_iter().map(|(anchor, _)| anchor).collect()
 }
 
 /// Whether a file is there, and has the heading after `#`.
@@ -159,7 +165,11 @@ fn broken_links(document: &str, folder: &Path) -> Vec<String> {
 
 /// Targets of `make` that code in a document names.
 fn make_targets(document: &str) -> BTreeSet<String> {
-    // `make` is a word of English too: only code counts.
+    // `make` is a word of English too: only code counts, and not the output of commands.
+    let without_output = |piece: &'_ str| piece.split_once("```").map(|(_, rest)| rest.to_owned());
+    let mut pieces = document.split("```text\n");
+    let first = pieces.next().unwrap_or_default().to_owned();
+    let document = first + &String::from_iter(pieces.filter_map(without_output));
     let code: Vec<&str> = document.split('`').skip(1).step_by(2).collect();
     let code = code.join("\n");
     let of_name = |c: &char| c.is_ascii_lowercase() || c.is_ascii_digit() || *c == '-';

@@ -9,9 +9,8 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use quorate_testbed::binaries::Binaries;
 use quorate_testbed::checker::Checker;
-use quorate_testbed::cluster::{Cluster, PATIENCE};
+use quorate_testbed::cluster::Cluster;
 use quorate_testbed::cri::Runtime;
-use quorate_testbed::wait::until;
 use quorate_testbed::worker::Worker;
 use quorate_testbed::{agent, http, ports};
 
@@ -115,24 +114,19 @@ impl Desk {
         self.set_environment()
     }
 
-    /// Metrics of a replica and of the agent.
-    pub(crate) async fn metrics(&self) -> Result<String> {
-        let cluster = self.cluster.as_ref().context("no cluster runs")?;
+    pub(crate) async fn agent_metrics(&self) -> Result<String> {
         let agent = self.agent.as_ref().context("no agent runs")?;
-        // Failed handshakes are shown once there is one, as after plain HTTP to a port with TLS.
-        drop(http::get(&cluster.endpoint(0).address, "/").await);
-        let of_replica = until("a failed handshake to be counted", PATIENCE, async || {
-            let (_code, text) = http::get(cluster.http(0), "/metrics").await?;
-            ensure!(text.contains("handshake_failures_total{"), "none is shown");
-            anyhow::Ok(text)
-        });
-        Ok(of_replica.await? + &http::get(&agent.http, "/metrics").await?.1)
+        Ok(http::get(&agent.http, "/metrics").await?.1)
     }
 
-    /// Types these commands, and checks what they asked `kubectl` and `helm` for.
     pub(crate) fn run(&mut self, commands: &str) -> Result<()> {
+        self.output_of(commands).map(drop)
+    }
+
+    /// Types these commands, and checks what they asked `kubectl` and `helm` for. Returns what the terminal shows.
+    pub(crate) fn output_of(&mut self, commands: &str) -> Result<String> {
         let script = format!(
-            "set -euo pipefail\n. \"$DESK/environment\"\n{commands}\nwait\nexport -p >\"$DESK/environment\"\n"
+            "set -euo pipefail\nexec 2>&1\n. \"$DESK/environment\"\n{commands}\nwait\nexport -p >\"$DESK/environment\"\n"
         );
         let calls = self.folder.path().join("calls");
         fs::write(&calls, "")?;
@@ -142,8 +136,8 @@ impl Desk {
             .env_clear()
             .env("DESK", self.folder.path())
             .output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{}: {said}", output.status);
+        let printed = String::from_utf8_lossy(&output.stdout);
+        ensure!(output.status.success(), "{}: {printed}", output.status);
         let calls = fs::read_to_string(calls)?;
         for call in calls.split("\n\n").filter(|call| !call.trim().is_empty()) {
             let words: Vec<&str> = call.lines().collect();
@@ -151,7 +145,7 @@ impl Desk {
             let inner = inner.with_context(|| words.join(" "))?;
             self.check_options(&inner).with_context(|| words.join(" "))?;
         }
-        Ok(())
+        Ok(printed.replace(&format!("{}/", self.here().display()), ""))
     }
 
     /// A command that runs inside a pod is not run: `--help` behind it refuses options that there are not.
@@ -203,6 +197,7 @@ impl Desk {
         let mut variables = vec![
             ("PATH", format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", folder.join("bin").display())),
             ("HOME", folder.display().to_string()),
+            ("COLUMNS", "100".to_owned()),
             ("DESK", folder.display().to_string()),
             ("QUORATE_TLS_CA", here.join("quorate-certs/ca.crt").display().to_string()),
             ("QUORATE_TLS_CERT", here.join("quorate-certs/admin.crt").display().to_string()),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use quorate_proto::v1::{AbortRequest, Node, ProbeAnswer};
+use quorate_proto::v1::{AbortRequest, AllocateRequest, Node, Pod, ProbeAnswer};
 use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::kubernetes::api::{Kind, Shared};
@@ -43,6 +43,7 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
             agent.plugin.add("web")?;
             desk.set_agent(agent)
         }
+        ["first", "pod"] => first_pod(desk, three).await,
         ["shop"] => shop(desk, three).await,
         ["certificate", "for", name] => desk.run(&format!("quoratectl certs issue --role admin --name {name}")),
         ["certificates"] => desk.run("quoratectl certs init"),
@@ -112,12 +113,29 @@ async fn shop(desk: &mut Desk, config: Config) -> Result<()> {
 /// A cluster whose nodes hold addresses.
 async fn start(desk: &mut Desk, config: Config) -> Result<()> {
     let cluster = with_pool(config).await?;
-    for name in ["worker-17", "worker-18"] {
-        let mut attachment = requests::attachment(name, POOL, "c1");
-        attachment.node = Some(Node { cluster: "kubernetes".into(), name: name.into() });
-        cluster.client().allocate(requests::allocate(&attachment, POOL), CALL).await?;
+    for (name, pod) in [("worker-17", "web-0"), ("worker-18", "web-1")] {
+        start_pod(&cluster, name, "shop", pod).await?;
     }
     desk.connect(cluster)
+}
+
+/// A new cluster with the pool and the pod of the page about the installation.
+async fn first_pod(desk: &mut Desk, config: Config) -> Result<()> {
+    let cluster = Cluster::start(config).await?;
+    cluster.ctl_line("pool create blue --cidr 10.20.0.0/16 --gateway 10.20.0.1")?;
+    start_pod(&cluster, "worker-17", "default", "web-0").await?;
+    desk.connect(cluster)
+}
+
+async fn start_pod(cluster: &Cluster, node: &str, namespace: &str, name: &str) -> Result<()> {
+    let mut attachment = requests::attachment(node, POOL, "c1");
+    attachment.node = Some(Node { cluster: "kubernetes".into(), name: node.into() });
+    let pod = Some(Pod { namespace: namespace.into(), name: name.into(), ..Default::default() });
+    cluster
+        .client()
+        .allocate(AllocateRequest { pod, ..requests::allocate(&attachment, POOL) }, CALL)
+        .await?;
+    Ok(())
 }
 
 /// A device answers the probe for an address of 10.20.0.0/16.

@@ -3,7 +3,7 @@
 //! What is between `sh` fences runs in bash, with the real `quoratectl`, `quorate-server`, `quorate` and `quorate-agent`.
 //! `kubectl` and `helm` are scripts that only record their arguments, which must fit the manifests
 //! (`runbook/manifests.rs`). Comments such as `<!-- test: wipe quorate-1 -->` say what happens between two commands, or
-//! what the next block is for (`runbook/events.rs`).
+//! what the next block is for (`runbook/events.rs`). The output that a page shows is checked too (`runbook/output.rs`).
 //!
 //! `cargo test -p quorate-testbed runbook::replicas` runs the commands of `replicas.md`.
 
@@ -12,12 +12,17 @@ mod events;
 mod helm;
 mod losses;
 mod manifests;
+mod output;
 mod page;
+mod tutorial;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::manual;
+use quorate_testbed::wait::until;
 
 use desk::Desk;
 use page::Step;
@@ -86,6 +91,7 @@ const WITHOUT_COMMANDS: &[&str] = &[
     "comparison",
     "console",
     "dns",
+    "from_whereabouts",
     "index",
     "limits_and_figures",
     "metrics",
@@ -103,15 +109,34 @@ async fn follow(page: &str) -> Result<()> {
     let mut desk = Desk::new()?;
     let steps = page::steps(&text)?;
     ensure!(has_commands(&steps), "{page} has no commands: move it to `WITHOUT_COMMANDS`");
-    for step in steps {
-        let done = match &step {
+    let (mut last, mut printed, mut outdated) = ("", String::new(), Vec::new());
+    for step in &steps {
+        let done = match step {
             Step::Event(words) => events::happen(&mut desk, words).await,
             Step::File { name, text } => desk.write(name, text),
-            Step::Commands(commands) => desk.run(commands),
+            Step::Commands(commands) => {
+                last = commands;
+                page::check(commands)
+                    .and_then(|()| desk.output_of(commands))
+                    .map(|text| printed = text)
+            }
+            Step::Output(shown) => match shown.check(&printed) {
+                Ok(()) => Ok(()),
+                Err(_) if manual::is_rewritten() => {
+                    outdated.push((shown, printed.clone()));
+                    Ok(())
+                }
+                // A list can show a passing state, such as a replica that is catching up.
+                Err(error) => {
+                    let again =
+                        until("the output", PATIENCE, async || shown.check(&desk.output_of(last)?));
+                    again.await.context(error)
+                }
+            },
         };
         done.with_context(|| format!("{page}: {step}"))?;
     }
-    Ok(())
+    output::rewrite(&format!("operate/{page}"), &outdated)
 }
 
 #[test]
@@ -139,12 +164,14 @@ fn has_commands(steps: &[Step]) -> bool {
 async fn metrics_and_their_reasons_are_real() -> Result<()> {
     let mut desk = Desk::new()?;
     events::happen(&mut desk, &["agent".to_owned()]).await?;
-    let metrics = desk.metrics().await?;
+    let metrics = desk.agent_metrics().await?;
+    let reference = std::fs::read_to_string(manual::file("operate/metrics.md"))?;
+    let generated = String::from_iter(reference.lines().filter(|line| line.starts_with("| `")));
     for page in PAGES.iter().chain(WITHOUT_COMMANDS) {
         let text = std::fs::read_to_string(Path::new(FOLDER).join(file_name(page)))?;
-        // `crate::controller` checks the metrics of the controller.
-        for name in page::metrics(&text).into_iter().filter(|name| name != "quorate_controller_") {
-            ensure!(metrics.contains(&name), "{page} names {name}, which no program shows");
+        for name in page::metrics(&text) {
+            let family = name.strip_suffix("_bucket").unwrap_or(&name);
+            ensure!(generated.contains(family), "{page} names {name}, which no program shows");
         }
     }
     let text = std::fs::read_to_string(Path::new(FOLDER).join("monitoring.md"))?;

@@ -5,6 +5,8 @@ use std::fmt;
 
 use anyhow::{Result, bail, ensure};
 
+use super::output::Shown;
+
 /// One thing that happens, in the order of the page.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step {
@@ -14,6 +16,8 @@ pub(crate) enum Step {
     File { name: String, text: String },
     /// The reader types a block of commands.
     Commands(String),
+    /// The page shows what the last block of commands prints.
+    Output(Shown),
 }
 
 /// Shown if the step fails.
@@ -23,6 +27,7 @@ impl fmt::Display for Step {
             Step::Event(words) => f.write_str(&words.join(" ")),
             Step::File { name, .. } => write!(f, "the file {name}"),
             Step::Commands(commands) => f.write_str(commands.trim_end()),
+            Step::Output(shown) => write!(f, "the output in line {}", shown.lines.start),
         }
     }
 }
@@ -50,25 +55,30 @@ const PROGRAMS: &[&str] = &[
 /// The steps of a page.
 ///
 /// # Errors
-/// A command is not one that the test can run, or a block does not end.
+/// A block does not end.
 pub(crate) fn steps(page: &str) -> Result<Vec<Step>> {
-    let (mut steps, mut file, mut is_skipped) = (Vec::new(), None, false);
-    let mut lines = page.lines();
-    while let Some(line) = lines.next() {
+    let (mut steps, mut file, mut is_skipped, mut is_output) = (Vec::new(), None, false, false);
+    let mut lines = page.lines().enumerate();
+    while let Some((number, line)) = lines.next() {
         if let Some(event) = line.strip_prefix("<!-- test: ") {
             let event = event.trim_end_matches("-->").trim_end();
             match event.strip_prefix("file ") {
                 Some(name) => file = Some(name.to_owned()),
                 // The next block needs a server that only `make e2e` starts.
                 None if event == "only in e2e" => is_skipped = true,
+                None if event == "output" => is_output = true,
                 None => steps.push(Step::Event(words(event))),
             }
         } else if let Some(language) = line.strip_prefix("```") {
-            let text = block(&mut lines)?;
+            let text = block(&mut lines.by_ref().map(|(_, line)| line))?;
             if let Some(name) = file.take() {
                 steps.push(Step::File { name, text });
+            } else if std::mem::take(&mut is_output) {
+                steps.push(Step::Output(Shown {
+                    lines: number + 1..number + 1 + text.lines().count(),
+                    text,
+                }));
             } else if !std::mem::take(&mut is_skipped) && language == "sh" {
-                check(&text)?;
                 steps.push(Step::Commands(text));
             }
         }
@@ -93,7 +103,8 @@ fn block<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Result<String> {
     bail!("a block does not end")
 }
 
-fn check(commands: &str) -> Result<()> {
+/// Fails if a command is not one that the test can run.
+pub(crate) fn check(commands: &str) -> Result<()> {
     let joined = commands.replace("\\\n", "");
     let lines =
         joined.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -125,6 +136,6 @@ fn events_files_and_commands_are_found_in_their_order() {
 
 #[test]
 fn a_command_that_the_test_cannot_run_is_refused() {
-    assert!(steps("```sh\nrm -r /var/lib/quorate\n```\n").is_err());
+    assert!(check("quoratectl doctor\nrm -r /var/lib/quorate\n").is_err());
     assert!(steps("```sh\nquoratectl x\n").is_err());
 }
