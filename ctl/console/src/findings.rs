@@ -58,7 +58,7 @@ fn duplicates_table(duplicates: &Duplicates, running: bool, survey: &Survey) -> 
         })
     });
     html! {
-        div.scroll.duplicates { (table(["Address", "Pod", "Node", "What to do"], rows, "")) }
+        div.scroll.duplicates { (table(["Address", "Pod", "Node", "Remark"], rows, "")) }
         @if running && duplicates.omitted() > 0 { p.muted { (count(duplicates.omitted())) " more addresses are not listed." } }
     }
 }
