@@ -76,6 +76,8 @@ pub enum Shortage {
     Bounds(PoolKey),
     /// The whole network of a pool is in use.
     Network(PoolKey, IpNet),
+    /// The same, and another pool has addresses of the network that is twice as large.
+    NetworkBesidePool,
     /// A range of the plugin's configuration is in use.
     Range,
 }
@@ -102,6 +104,7 @@ impl Shortage {
                 "release addresses, or add a second pool"
             }
             Shortage::Network(..) => "widen or move the pool, or add a second pool",
+            Shortage::NetworkBesidePool => "move the pool, or add a second pool",
             Shortage::Range => "widen the range, or release addresses",
         }
     }
@@ -120,7 +123,10 @@ impl Shortage {
     /// The names and whole commands that go with the remedy.
     fn particulars(&self) -> Option<String> {
         Some(match self {
-            Shortage::CoolingDown | Shortage::Moved(_) | Shortage::Range => return None,
+            Shortage::CoolingDown
+            | Shortage::Moved(_)
+            | Shortage::NetworkBesidePool
+            | Shortage::Range => return None,
             Shortage::Disabled(pool) => format!(
                 "If you are draining {pool}, add another pool to the network's configuration instead"
             ),
@@ -242,13 +248,30 @@ impl State {
             full.or_else(|| choices.iter().find_map(|choice| self.outside_bounds(&search, choice)));
         let full = full.unwrap_or_else(|| {
             let named = choices.iter().find(|choice| choice.inline.is_none());
-            named.map_or(Shortage::Range, |named| Shortage::Network(named.pool.clone(), named.cidr))
+            named.map_or(Shortage::Range, |named| self.full_network(named))
         });
         Some(match self.holder(request, choices, is_silent) {
             Some((node, Some(machine_id), held)) => Shortage::Machine { node, machine_id, held },
             Some((node, None, held)) => Shortage::Node { node, held, otherwise: Box::new(full) },
             None => full,
         })
+    }
+
+    /// A pool that is widened over another one would take that pool's free addresses.
+    fn full_network(&self, choice: &Choice) -> Shortage {
+        let Choice { pool, cidr, span, .. } = choice;
+        let halves = cidr.supernet().and_then(|wider| wider.subnets(cidr.prefix_len()).ok());
+        let added = halves.and_then(|mut halves| halves.find(|half| half != cidr));
+        let index = self.family_index(&pool.space, span.family);
+        let is_taken = added
+            .zip(index)
+            .is_some_and(|(added, it)| it.cidrs.overlapping(added).next().is_some());
+        // A pool that is named after its network can neither grow nor move.
+        if is_taken && pool.name != cidr.to_string() {
+            Shortage::NetworkBesidePool
+        } else {
+            Shortage::Network(pool.clone(), *cidr)
+        }
     }
 
     fn parent_of_choice(&self, choice: &Choice) -> Option<&Arc<Pool>> {
@@ -360,6 +383,7 @@ mod tests {
             Shortage::Subnet(pool.clone()),
             Shortage::Bounds(pool),
             network,
+            Shortage::NetworkBesidePool,
             Shortage::Range,
         ] {
             assert!(other.remedy().chars().count() <= MAX_REMEDY_CHARS, "{other:?}");
