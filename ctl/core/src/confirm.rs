@@ -20,13 +20,23 @@ pub fn require_terminal() -> Result<()> {
 }
 
 /// Asks the operator to type `name` to confirm the statement.
-pub fn ask(statement: &str, name: &str) -> Result<()> {
-    ask_on(&mut io::stdin().lock(), &mut io::stderr(), statement, name)
+pub async fn ask(statement: &str, name: &str) -> Result<()> {
+    let (statement, name) = (statement.to_owned(), name.to_owned());
+    on_terminal(move || ask_on(&mut io::stdin().lock(), &mut io::stderr(), &statement, &name)).await
 }
 
 /// Asks a question, and returns the answer without blanks around it. The end of the input is no answer.
-pub fn question(text: &str) -> Result<String> {
-    read_answer(&mut io::stdin().lock(), &mut io::stderr(), text)
+pub async fn question(text: &str) -> Result<String> {
+    let text = text.to_owned();
+    on_terminal(move || read_answer(&mut io::stdin().lock(), &mut io::stderr(), &text)).await
+}
+
+/// Waits for a person on another thread. The runtime has only one, and replicas close a connection that does not answer
+/// their pings.
+async fn on_terminal<T: Send + 'static>(
+    dialogue: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    tokio::task::spawn_blocking(dialogue).await.map_err(io::Error::other)?
 }
 
 fn read_answer(
@@ -67,7 +77,15 @@ pub struct Confirmed {
 
 #[cfg(test)]
 mod tests {
-    use super::{Error, ask_on};
+    use super::{Error, ask_on, on_terminal};
+
+    #[tokio::test]
+    async fn other_tasks_run_while_a_person_thinks() {
+        let (sender, receiver) = std::sync::mpsc::channel();
+        tokio::spawn(async move { sender.send(()) });
+        let patience = std::time::Duration::from_secs(30);
+        assert!(on_terminal(move || Ok(receiver.recv_timeout(patience).is_ok())).await.unwrap());
+    }
 
     #[test]
     fn only_the_name_itself_confirms() {

@@ -165,10 +165,10 @@ pub(crate) fn show(session: &Session, view: &impl View) {
     view.table(style).lines().for_each(print_note);
 }
 
-pub(crate) fn ask(consent: &Consent, statement: &str, word: &str) -> Result<()> {
+pub(crate) async fn ask(consent: &Consent, statement: &str, word: &str) -> Result<()> {
     if consent.yes {
         return Ok(());
     }
     confirm::require_terminal()?;
-    confirm::ask(statement, word)
+    confirm::ask(statement, word).await
 }

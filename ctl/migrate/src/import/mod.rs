@@ -82,7 +82,7 @@ pub async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) ->
         calls::show(session, &plan);
     }
     let statement = "Quorate assigns no address of these ranges until the import is complete and whereabouts has left them.";
-    calls::ask(&arguments.consent, statement, "import")?;
+    calls::ask(&arguments.consent, statement, "import").await?;
     let mut stored = calls::of(session, &scope.ranges).await?;
     for handover in &mut stored {
         handover.importing = true;

@@ -78,7 +78,7 @@ impl Takeover<'_> {
         }
         calls::show(self.session, &self.status());
         let statement = "Nothing but these definitions may assign addresses of these ranges.";
-        calls::ask(&arguments.consent, statement, self.network)?;
+        calls::ask(&arguments.consent, statement, self.network).await?;
         self.go_to(Stage::Exclude).await
     }
 

@@ -261,7 +261,7 @@ async fn abandon(session: &Session, arguments: &TakeoverArgs, net: IpNet) -> Res
     let handover = open.or(returned.map(|(_, record)| record));
     let mut handover = handover.ok_or_else(|| HandoverError::NoHandover(net, space.clone()))?;
     let statement = "Quorate will assign addresses of the whole range. If whereabouts still uses it, two pods can get one.";
-    calls::ask(&arguments.consent, statement, &handover.cidr)?;
+    calls::ask(&arguments.consent, statement, &handover.cidr).await?;
     calls::end(session, &mut handover).await?;
     output::write(session.output, &Message(format!("the handover of {net} has ended")))
 }

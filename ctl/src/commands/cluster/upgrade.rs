@@ -44,7 +44,7 @@ impl Verb for Upgrade {
             let statement = format!(
                 "{now}\n\nAfter the upgrade, replicas of an older build can no longer start or join."
             );
-            confirm::ask(&statement, "upgrade")?;
+            confirm::ask(&statement, "upgrade").await?;
         }
         let version = match self.to {
             Some(version) => version,

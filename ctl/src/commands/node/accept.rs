@@ -20,8 +20,8 @@ use crate::verb::Verb;
 /// Confirm that a node was reinstalled or replaced by another machine
 ///
 /// You confirm that the machine with this id now has the name of the node, and that the containers of
-/// the node's earlier machines are gone. The node's agent then releases their addresses, usually after 11 minutes:
-/// it waits for ten before it releases more than half of what a node has.
+/// the node's earlier machines are gone. The node's agent then releases their addresses, within a quarter of an hour:
+/// it waits ten minutes before it releases more than half of what a node has.
 /// Without this command it never does.
 ///
 /// The machine id is in /etc/machine-id on the node as it is now. The output lists the machines that the
@@ -63,7 +63,7 @@ impl Verb for Accept {
                 known.note(&machine_id).map(|note| note + "\n").unwrap_or_default(),
                 escape(&machine_id)
             );
-            confirm::ask(&statement, &full)?;
+            confirm::ask(&statement, &full).await?;
         }
         accept(session, (cluster, name), machine_id, force, known).await
     }
@@ -183,7 +183,7 @@ impl View for NodeAccepted {
         if self.accepted > 0 {
             let count = counted(self.accepted, "attachment");
             text += &format!(
-                "; its agent will release {count} of earlier machines, which can take 11 minutes"
+                "; its agent will release {count} of earlier machines, which can take a quarter of an hour"
             );
         }
         if !self.machines_before.is_empty() {

@@ -64,7 +64,7 @@ impl Verb for Retire {
                 "{summary}\nYou confirm that {name} ({machine}) is dead: none of its containers \
                      runs or will run again. The addresses are released at once."
             );
-            confirm::ask(&statement, &name)?;
+            confirm::ask(&statement, &name).await?;
         }
         retire(session, node, machine_id, force).await
     }

@@ -86,7 +86,7 @@ impl<'a> Replacement<'a> {
                     if step == Step::AwaitReports {
                         return Ok(Found::Recovering);
                     }
-                    self.confirm(&look)?;
+                    self.confirm(&look).await?;
                     since = Instant::now();
                 }
                 Step::AwaitReports => return Ok(Found::Recovering),
@@ -113,6 +113,22 @@ impl<'a> Replacement<'a> {
     /// Whether the cluster with the newest data still waits for its nodes.
     pub(super) async fn still_waits(&self) -> Result<bool> {
         Ok(self.next_step(&look(self.session).await?.0) == Step::AwaitReports)
+    }
+
+    /// The same after the operator's answers, which an election or a restart of a replica must not undo.
+    pub(super) async fn still_waits_once_settled(&self) -> Result<bool> {
+        let (since, mut has_said_why) = (Instant::now(), false);
+        loop {
+            match self.next_step(&look(self.session).await?.0) {
+                Step::Wait(_) if since.elapsed() < PATIENCE => {
+                    if !std::mem::replace(&mut has_said_why, true) {
+                        say("", "Waiting for the replicas to have a leader again.");
+                    }
+                    sleep(PAUSE).await;
+                }
+                step => return Ok(step == Step::AwaitReports),
+            }
+        }
     }
 
     fn heads(&self) -> Vec<&'a BackupHead> {
@@ -156,9 +172,9 @@ impl<'a> Replacement<'a> {
         })
     }
 
-    fn confirm(&mut self, look: &Look) -> Result<()> {
+    async fn confirm(&mut self, look: &Look) -> Result<()> {
         if self.arguments.asks()? {
-            confirm::ask("", "recover")?;
+            confirm::ask("", "recover").await?;
             self.may_begin_empty |= Sources::of(look, self.backups).is_empty();
         }
         self.may_lack = Some(look.silent());

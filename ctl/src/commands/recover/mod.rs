@@ -37,7 +37,8 @@ use view::Outcome;
 /// addresses. You can stop it at any point, and run it again. A cluster that works is left alone.
 ///
 /// Start the replicas first, with empty data folders if theirs are lost. In Kubernetes, it finds the nodes and the
-/// settings that the controller has kept.
+/// settings that the controller has kept. Elsewhere, give --nodes if you give --yes: a node that is newer than the
+/// backup and does not report would be missed, and new pods would get the addresses of its pods.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl recover --backups s3://backups/quorate")]
 pub(crate) struct Recover {
@@ -151,6 +152,12 @@ impl Verb for Recover {
             backups.extend(kept.map(|(name, it)| LocalBackup { name, content: Box::new(it) }));
             knowledge.of_kubernetes =
                 unless_replaced(installation.nodes().await, "--nodes", !self.nodes.is_empty())?;
+        }
+        if self.confirmed.yes && knowledge.listed.is_empty() && knowledge.of_kubernetes.is_none() {
+            print_note(
+                "warning: without --nodes, a silent node that is newer than the backup is missed, and new pods get the \
+                 addresses of its pods",
+            );
         }
         let mut replacement = Replacement::new(session, &self, &backups);
         loop {

@@ -66,29 +66,47 @@ pub(super) async fn finish(
     let Replacement { session, arguments, .. } = *replacement;
     let asks = arguments.asks()?;
     let Some(nodes) = wait(replacement, knowledge).await? else { return Ok(None) };
-    let reports = nodes.reports();
+    let (reports, asked_about) = (nodes.reports(), incarnation(session).await?);
     if !reports.silent.is_empty() && query::standing(session).await?.1 < RECORDING_VERSION {
         return Err(RecoverError::OldVersion(names(&reports.silent)).into());
     }
     if reports.all().is_empty() {
         return Err(RecoverError::NoNodes.into());
     }
-    let Some(fates) = questions::about_silent(arguments, &reports.silent)? else { return Ok(None) };
+    let Some(fates) = questions::about_silent(arguments, &reports.silent).await? else {
+        return Ok(None);
+    };
     let losses = Losses::read(session).await?;
     if asks && (nodes.may_lack_some() || !knowledge.has_current_settings || losses.need_attention())
     {
-        let others = questions::before_finishing(&losses, &reports.all())?;
+        let others = questions::before_finishing(&losses, &reports.all()).await?;
         if others.iter().any(|node| !reports.all().contains(node)) {
             // With the known ones, since a list counts as complete.
             knowledge.listed = [reports.all(), others].concat();
             return Ok(None);
         }
     }
-    // The questions may have taken long.
-    if !replacement.still_waits().await? {
+    // The questions may have taken so long that the disks were lost again. The answers do not count for another recovery,
+    // but it must wait for the same nodes.
+    if !replacement.still_waits_once_settled().await? || incarnation(session).await? != asked_about
+    {
+        if asks {
+            knowledge.listed = reports.all();
+        }
+        say(
+            "",
+            "The cluster has changed meanwhile, so the recovery was not finished. Looking again.",
+        );
         return Ok(None);
     }
-    end(session, knowledge, fates).await.map(Some)
+    let outcome = end(session, knowledge, fates).await?;
+    // A person has been shown the nodes, but `--yes` has confirmed them unseen.
+    let is_unchecked = !asks && nodes.may_lack_some();
+    Ok(Some(if is_unchecked { outcome.with_unchecked(&reports.all()) } else { outcome }))
+}
+
+async fn incarnation(session: &Session) -> Result<String> {
+    Ok(query::first_node(session, "").await?.header.unwrap_or_default().incarnation)
 }
 
 /// Retires and skips the nodes that are still silent, and finishes the recovery.
@@ -151,11 +169,11 @@ async fn wait(replacement: &Replacement<'_>, knowledge: &Knowledge) -> Result<Op
         let reports = nodes.reports();
         let mut line = progress(&reports);
         if reports.silent.is_empty() && nodes.may_lack_some() {
-            line += ", waiting briefly for unknown ones";
+            line += ". Waiting briefly for nodes that the cluster does not know yet";
         }
         if !reports.silent.is_empty() && began.elapsed() >= arguments.agents_call_within {
             let limit = arguments.wait.as_secs();
-            line += &format!(". Check the agents there. The wait ends after {limit} s in all");
+            line += &format!(". Check the agents there. This waits at most {limit} s in total");
         }
         if line != shown {
             say("Nodes", &line);

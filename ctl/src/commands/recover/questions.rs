@@ -17,7 +17,10 @@ pub(super) struct Fates {
 }
 
 /// `None` if the operator wants to wait.
-pub(super) fn about_silent(arguments: &Recover, silent: &[v1::Node]) -> Result<Option<Fates>> {
+pub(super) async fn about_silent(
+    arguments: &Recover,
+    silent: &[v1::Node],
+) -> Result<Option<Fates>> {
     let (dead, open): (Vec<_>, Vec<_>) =
         silent.iter().cloned().partition(|it| arguments.is_dead(it));
     if arguments.skip_silent || open.is_empty() {
@@ -37,7 +40,7 @@ pub(super) fn about_silent(arguments: &Recover, silent: &[v1::Node]) -> Result<O
             escape(&node_name(&node))
         );
         loop {
-            match confirm::question(&question)?.to_lowercase().as_str() {
+            match confirm::question(&question).await?.to_lowercase().as_str() {
                 "dead" => break fates.dead.push(node),
                 "unknown" => break fates.unknown.push(node),
                 "wait" => return Ok(None),
@@ -49,7 +52,7 @@ pub(super) fn about_silent(arguments: &Recover, silent: &[v1::Node]) -> Result<O
 }
 
 /// The last question, before new pods get addresses. Returns the nodes that the operator adds.
-pub(super) fn before_finishing(losses: &Losses, known: &[v1::Node]) -> Result<Vec<v1::Node>> {
+pub(super) async fn before_finishing(losses: &Losses, known: &[v1::Node]) -> Result<Vec<v1::Node>> {
     say("To do", "before you finish, in another terminal. New pods wait until you finish:");
     losses.to_do().iter().for_each(|task| say("", &format!("- {task}")));
     say("Check", &format!("that these are all nodes with pods: {}.", names(known)));
@@ -59,7 +62,7 @@ pub(super) fn before_finishing(losses: &Losses, known: &[v1::Node]) -> Result<Ve
     );
     loop {
         let answer =
-            confirm::question("Name the missing nodes, as CLUSTER/NODE, or type finish: ")?;
+            confirm::question("Name the missing nodes, as CLUSTER/NODE, or type finish: ").await?;
         // An empty line is no answer: people press Enter while they wait.
         match answer.to_lowercase().as_str() {
             "finish" => return Ok(Vec::new()),

@@ -71,7 +71,7 @@ impl Verb for Finish {
         if !confirmed.yes {
             let statement = "You confirm that every node whose pods may have addresses of this cluster is in the \
                                  list, or has reported.";
-            confirm::ask(statement, "finish")?;
+            confirm::ask(statement, "finish").await?;
         }
         let request = v1::FinishRecoveryRequest { nodes };
         let answer = session.client.finish_recovery(request, session.budget()).await;

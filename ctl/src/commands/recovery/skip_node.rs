@@ -55,7 +55,7 @@ impl Verb for SkipNode {
             let statement = format!(
                 "Until {full} reports, a new pod can get an address that one of its containers uses."
             );
-            confirm::ask(&statement, &full)?;
+            confirm::ask(&statement, &full).await?;
         }
         let request = v1::ExcuseNodeRequest { node: Some(v1::Node { cluster, name }) };
         let answer = session.client.excuse_node(request, session.budget()).await;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Command;
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -305,8 +307,8 @@ async fn a_late_copy_of_a_request_forms_no_cluster() -> Result<()> {
     Ok(())
 }
 
-/// Runs the command on a terminal, and types these lines. Returns all that was printed.
-fn recover_by_hand(cluster: &Cluster, answers: &str) -> Result<String> {
+/// The command on a terminal.
+fn on_terminal(cluster: &Cluster) -> Command {
     let ctl = cluster.ctl_command();
     let words = [ctl.get_program()]
         .into_iter()
@@ -314,13 +316,72 @@ fn recover_by_hand(cluster: &Cluster, answers: &str) -> Result<String> {
         .map(|it| format!("'{}' ", it.display()));
     let line =
         String::from_iter(words) + "recover --backups kept --wait 3s --agents-call-within 1s";
-    fs::write(cluster.folder().join("answers"), answers)?;
     let mut terminal = Command::new("script");
     terminal.args(["--quiet", "--command", &line, "/dev/null"]).current_dir(cluster.folder());
     terminal.envs(ctl.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    Ok(String::from_utf8(
-        terminal.stdin(fs::File::open(cluster.folder().join("answers"))?).output()?.stdout,
-    )?)
+    terminal
+}
+
+/// Runs the command on a terminal, and types these lines. Returns all that was printed.
+fn recover_by_hand(cluster: &Cluster, answers: &str) -> Result<String> {
+    let file = cluster.folder().join("answers");
+    fs::write(&file, answers)?;
+    Ok(String::from_utf8(on_terminal(cluster).stdin(fs::File::open(file)?).output()?.stdout)?)
+}
+
+/// Loses the disk, and answers until the command asks whether to finish. Returns its keyboard and the file of its screen.
+async fn at_the_last_question(cluster: &mut Cluster) -> Result<(Child, ChildStdin, PathBuf)> {
+    pool(cluster).await?;
+    cluster.allocate("a", "blue", "web").await?;
+    back_up(cluster, "")?;
+    lose(cluster, &[0]).await?;
+    let screen = cluster.folder().join("screen");
+    let mut terminal =
+        on_terminal(cluster).stdin(Stdio::piped()).stdout(fs::File::create(&screen)?).spawn()?;
+    let mut keys = terminal.stdin.take().context("no input")?;
+    keys.write_all(b"recover\nunknown\n")?;
+    until_contains("or type finish", async || Ok(fs::read_to_string(&screen)?)).await?;
+    Ok((terminal, keys, screen))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_answers_of_a_person_outlast_the_loss_of_the_leader() -> Result<()> {
+    let cluster = &mut Cluster::single().await?;
+    let (mut terminal, mut keys, screen) = at_the_last_question(cluster).await?;
+    let shown = async || Ok(fs::read_to_string(&screen)?);
+    cluster.kill(0)?;
+    keys.write_all(b"finish\n")?;
+    until_contains("to have a leader again", shown).await?;
+    cluster.restart(0)?;
+    until_contains("unlikely, but possible: local/a.", shown).await?;
+    drop(keys);
+    ensure!(terminal.wait()?.success() && !shown().await?.contains("Check now"));
+
+    // Without a list, nobody has seen the nodes.
+    lose(cluster, &[0]).await?;
+    let flags = "--backups kept --wait 1s --agents-call-within 1s --skip-silent";
+    let printed = cluster.ctl_line(&format!("recover --yes {flags}"))?;
+    ensure!(printed.contains("has all nodes with pods. It has local/a."), "{printed}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_answers_of_a_person_do_not_finish_the_next_recovery() -> Result<()> {
+    let cluster = &mut Cluster::single().await?;
+    let (mut terminal, mut keys, screen) = at_the_last_question(cluster).await?;
+    let shown = async || Ok(fs::read_to_string(&screen)?);
+
+    lose(cluster, &[0]).await?;
+    let waits = recover(cluster, &["a"], "--backups kept --wait 1s");
+    ensure!(waits.is_err_and(|it| format!("{it:#}").contains("have not reported")));
+    keys.write_all(b"finish\n")?;
+    until_contains("has changed meanwhile", shown).await?;
+    ensure!(cluster.ctl_line("recovery status")?.contains("the cluster is recovering"));
+    keys.write_all(b"unknown\nfinish\n")?;
+    until_contains("unlikely, but possible: local/a.", shown).await?;
+    drop(keys);
+    ensure!(terminal.wait()?.success());
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

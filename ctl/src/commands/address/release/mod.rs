@@ -78,7 +78,8 @@ impl Verb for Release {
             confirm::ask(
                 "You confirm that this container is gone. Other pods will get its addresses.",
                 &holder.name(),
-            )?;
+            )
+            .await?;
         }
         // With the revision that the operator has seen: an ADD since then shows that the container lives.
         let request = v1::ReleaseAddressRequest {
