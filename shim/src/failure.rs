@@ -169,10 +169,10 @@ fn remedy(error: &CallError) -> &'static str {
         Reason::WrongIncarnation => "the node's agent must first confirm the new cluster",
         Reason::NotInitialized => "if the disks are lost, run `quoratectl recover`",
         Reason::NoLeader | Reason::NoMajority => {
-            "start the replicas. Disks lost? Run `quoratectl recover`"
+            "no majority of the replicas works: run `quoratectl doctor`"
         }
         Reason::Overloaded => "the servers are busy; the call is retried",
-        Reason::DeadlineBeforeProposal => "the servers are slow; the call is retried",
+        Reason::DeadlineBeforeProposal => "the replicas are slow: run `quoratectl doctor`",
         Reason::ShuttingDown => "a replica is shutting down; the call is retried",
         Reason::DiskFull => "free disk space on the servers; the call is retried",
         Reason::StorageFailed => "a replica cannot write to its disk: see its log",

@@ -80,7 +80,10 @@ pub fn metrics_table(
             labels.with_context(|| format!("{name} has no series, so its labels are not known"))?;
         let labels = Vec::from_iter(labels.iter().map(|label| format!("`{label}`"))).join(", ");
         let name = format!("`{name}{}`", if kind == "counter" { "_total" } else { "" });
-        rows.insert(name.clone(), [name, kind.to_owned(), labels, format!("{}.", help.trim_end_matches('.'))]);
+        rows.insert(
+            name.clone(),
+            [name, kind.to_owned(), labels, format!("{}.", help.trim_end_matches('.'))],
+        );
     }
     Ok(table(["metric", "type", "labels", "meaning"], rows.into_values()))
 }

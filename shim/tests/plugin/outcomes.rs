@@ -59,7 +59,7 @@ fn every_reason_has_its_code_and_an_early_remedy() {
             "10.0.0.1 is held by c9",
         ),
         (Reason::PermissionDenied, Code::PermissionDenied, vec![], 7, "certificate"),
-        (Reason::NoLeader, Code::Unavailable, vec![], 11, "start the replicas"),
+        (Reason::NoLeader, Code::Unavailable, vec![], 11, "quoratectl doctor"),
         (Reason::Overloaded, Code::ResourceExhausted, vec![], 11, "busy"),
     ];
     for (reason, code, metadata, expected, says) in rows {

@@ -115,7 +115,7 @@ checks! {
     }
     "certificates": "The certificates of replicas and nodes, your own, and that of the authority." {
         EXPIRED: Critical, "some have expired",
-            "Certificates have expired.",
+            "Certificates have expired. Without the chart, you must also copy the renewed files to their machines.",
             "docs/operate/certificates.md#renew", run "quoratectl certs renew";
         EXPIRING: Warning, "some expire soon",
             "Certificates expire within 30 days.",
@@ -131,7 +131,7 @@ checks! {
             "docs/operate/enrolment.md#a-node-cannot-enrol-or-renew";
         REVOKED: Warning, "nodes are revoked",
             "Nodes are revoked, so their new pods get no addresses.",
-            "docs/operate/certificates.md#revoke-a-certificate";
+            "docs/operate/certificates.md#a-node-key-was-stolen";
         SHARED: Note, "nodes share one",
             "Nodes use the shared certificate, with which each can act for all.",
             "docs/operate/enrolment.md#move-from-the-shared-certificate";
@@ -192,7 +192,7 @@ checks! {
             "docs/operate/monitoring.md#why-the-agent-keeps-an-address", run "quoratectl leaks";
         MAYBE_UNUSED: Note, "some addresses may be unused",
             "Agents keep addresses that may be unused.",
-            "docs/operate/monitoring.md#why-the-agent-keeps-an-address", run "quoratectl leaks";
+            "docs/operate/monitoring.md#why-the-agent-keeps-an-address";
     }
     "pools": "How full the pools and their subnets are, the trend of the 200 fullest, their limits, and open takeovers and moves." {
         WHEREABOUTS: Warning, "whereabouts assigns addresses too",
@@ -202,7 +202,7 @@ checks! {
             "Ranges assign no address until their import is complete.",
             "docs/operate/takeover.md#if-it-stops";
         POOLS_FULL: Warning, "some are full or nearly full",
-            "Pools are more than 90% full.",
+            "Pools are full, or more than 90% of their addresses are taken.",
             "docs/operate/pools.md#a-pool-is-full";
         FULL_IN_A_DAY: Warning, "some will be full within a day",
             "By their trend, pools will be full within a day.",
@@ -256,7 +256,7 @@ checks! {
             "ADDs were refused in the last ten minutes.",
             "docs/operate/index.md#a-pod-gets-no-address";
         RECOVERY_REFUSALS: Note, "only in a recovery that has ended",
-            "ADDs were refused during a recovery that has ended. The runtime repeats them.",
+            "ADDs were refused during a recovery that has ended. The runtime repeats them, so there is nothing to do.",
             "docs/operate/backup-and-recovery.md";
     }
     "duplicates": "Whether several running pods have one address. It names the pods of the first 100 addresses." {

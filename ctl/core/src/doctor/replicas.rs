@@ -39,25 +39,39 @@ fn of_members(survey: &Survey, detail: impl Fn(&v1::Member) -> Option<String>) -
 
 /// Replicas that do not answer, lag behind, or have no part in the cluster.
 fn absent(survey: &Survey) -> Vec<String> {
-    let unreachable = survey.replicas.iter().filter_map(|(endpoint, answer)| {
-        let error = answer.as_ref().err()?;
+    let committed = survey.statuses().map(|status| status.committed_index).max().unwrap_or(0);
+    let lack =
+        |member: &v1::Member| match committed.saturating_sub(member.matched.unwrap_or(committed)) {
+            _ if member.answers == Some(false) => Some("does not answer the leader".to_owned()),
+            lag => (lag > MAX_LAG).then(|| format!("is {lag} log entries behind")),
+        };
+    let members = || survey.members.iter().flat_map(|list| &list.members);
+    let failed = || {
+        survey.replicas.iter().filter_map(|(to, answer)| Some((&to.name, answer.as_ref().err()?)))
+    };
+    // A replica that is down gets one line, although the leader and this machine both miss it.
+    let unreachable = failed().map(|(name, error)| {
         let why = match error.code {
             Code::Unauthenticated => "no connection, because of a certificate",
             _ => &error.message,
         };
-        Some(format!("{}: {why}", endpoint.name))
-    });
-    let committed = survey.statuses().map(|status| status.committed_index).max().unwrap_or(0);
-    let missing = of_members(survey, |member| {
-        match committed.saturating_sub(member.matched.unwrap_or(committed)) {
-            _ if member.answers == Some(false) => Some("does not answer the leader".to_owned()),
-            lag => (lag > MAX_LAG).then(|| format!("is {lag} log entries behind")),
+        match members().find(|member| member.name == *name).and_then(lack) {
+            Some(lack) => format!("{name}: {lack}. From this machine: {why}"),
+            None => format!("{name}: {why}"),
         }
+    });
+    let missing = of_members(survey, |member| {
+        lack(member).filter(|_| failed().all(|(name, _)| *name != member.name))
     });
     let idle = of_replicas(survey, |status| match status.role.as_str() {
         "leader" | "follower" | "learner" | "disputed" => None,
-        "joining" => Some(format!("joining, waits for {}", status.waits_for)),
+        "joining" => {
+            // The brackets have the answer of each other replica.
+            let wanted = status.waits_for.split(" (").next().unwrap_or_default();
+            Some(format!("is joining, and waits for {wanted}"))
+        }
         "unborn" => Some("has no data".to_owned()),
+        "isolated" => Some("runs, but reaches no majority".to_owned()),
         "candidate" => Some("finds no majority to elect a leader".to_owned()),
         role => Some(role.to_owned()),
     });
@@ -110,7 +124,12 @@ fn presence(survey: &Survey) -> Check {
         Some(ClusterError::Refused(..)) => &problems::REFUSED,
         // The check of the certificates has the finding.
         Some(ClusterError::Certificates(..)) => {
-            return Check::unknown("replicas", "no connection, because of a certificate");
+            let down = survey.replicas.iter().filter_map(|(endpoint, answer)| {
+                let error = answer.as_ref().err().filter(|it| it.code != Code::Unauthenticated)?;
+                Some(format!("{}: {}", endpoint.name, error.message))
+            });
+            return Check::unknown("replicas", "no connection, because of a certificate")
+                .find(&problems::MISSING, down);
         }
     };
     let answering = format!("{} of {} answer", survey.statuses().count(), survey.replicas.len());

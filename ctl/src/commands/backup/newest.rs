@@ -56,7 +56,8 @@ impl Backup for CheckedFile {
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{0} has no usable backup of `quoratectl backup rotate`: check the place, or name a backup file"
+    "no backup of `quoratectl backup rotate` can be used in {0}. For a backup that you have made in another way, give the \
+     path of its file"
 )]
 struct NoBackup(Place);
 

@@ -56,8 +56,8 @@ enum MoveError {
     )]
     NamedAfterNetwork(String),
     #[error(
-        "pool {pool} was not moved: some of its settings are for {old} only. Add {flags} with values for the new \
-         network, or with '' for none. A flag for a list replaces the whole list"
+        "pool {pool} was not moved: some of its settings fit only {old}. Set them for the new network with {flags}. \
+         The value '' removes a setting, and a list must be given in full"
     )]
     OldSettings { pool: String, old: IpNet, flags: String },
     #[error(

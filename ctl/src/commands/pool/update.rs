@@ -86,7 +86,7 @@ pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: 
     ));
     if keeps_broadcast_back(session).await {
         print_note(
-            "note: until then, the pool keeps back their network address and their broadcast address",
+            "note: until they restart, the pool does not assign the network address and broadcast address that they use",
         );
     } else if let Ok(IpNet::V4(network)) = old.cidr.parse() {
         print_note(&format!(

@@ -23,7 +23,7 @@ async fn one_command_moves_a_pool_and_finishes_when_it_is_repeated() -> Result<(
     )?;
     let prod = plugin(&cluster.node("n")?, cluster.binaries(), &["prod"])?;
     assert_eq!(got(&add(&prod, "shop/a")?)?, "10.1.0.3/24 via 10.1.0.1");
-    refused(&cluster, "pool move prod --cidr 10.2.0.0/24", "Add --gateway, --exclude with values")?;
+    refused(&cluster, "pool move prod --cidr 10.2.0.0/24", "with --gateway, --exclude.")?;
     refused(&cluster, "pool move prod --cidr 10.1.0.0/23", "Widen the pool")?;
 
     run(&cluster, "pool create other --cidr 10.2.0.128/25")?;

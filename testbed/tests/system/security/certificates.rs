@@ -263,8 +263,7 @@ async fn the_advice_of_doctor_ends_an_outage_by_expired_certificates() -> Result
     }))?;
     let doctor =
         || anyhow::Ok(String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?);
-    let finding =
-        "critical: Certificates have expired.\n  - quorate-0\n  run: quoratectl certs renew";
+    let finding = "renewed files to their machines.\n  - quorate-0\n  run: quoratectl certs renew";
     until_contains(finding, async || doctor()).await?;
     cluster.ctl_line(&format!("certs renew --days 100 --dir {}", folder.display()))?;
     until_contains("the first expires in 99d", async || doctor()).await
