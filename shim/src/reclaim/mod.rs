@@ -263,7 +263,11 @@ pub fn is_in_use(candidate: &Candidate, evidence: &Evidence) -> bool {
 /// its record, so no recovery would learn of it. And after a return to a snapshot, the stored pod may be of undone time.
 pub fn reason_to_keep_later_add(stored: &Candidate, evidence: &Evidence) -> Option<Keep> {
     let uid = |one: &Candidate| one.pod_of_claim.as_ref().map(|pod| pod.uid.clone());
-    let record = evidence.ledger.iter().find(|record| record.attachment == stored.attachment)?;
+    // The record may have moved to a new name of the node, while the cluster still has the earlier name too.
+    let record = evidence.ledger.iter().find(|record| {
+        record.attachment.same_interface(&stored.attachment)
+            && record.attachment.network == stored.attachment.network
+    })?;
     let is_later = is_of_this_boot(record, &evidence.here)
         && (record.boot_id != stored.boot_id || record.latest_ns > stored.latest_ns);
     let is_unknown = record.source == Source::Quorate && (is_later || uid(record) != uid(stored));

@@ -180,6 +180,24 @@ fn the_pod_in_the_ledger_counts_if_the_cluster_has_one_from_undone_time() {
 }
 
 #[test]
+fn the_pod_in_the_ledger_also_counts_after_its_record_has_moved_to_a_new_node_name() {
+    let mut stored = Candidate {
+        pod_of_claim: Some(pod("undone", "undone")),
+        latest_ns: 5_000 * SECOND,
+        ..claim()
+    };
+    stored.attachment.node = "was".into();
+    let allocations = vec![stored.clone(), claim()];
+    let mut world = Evidence { ledger: vec![claim()], allocations, ..node() };
+    assert_eq!(judge(&stored, &world), GONE);
+    list(&mut world, 0);
+    assert_eq!(judge(&stored, &world), LISTED);
+    // Until the report has arrived, only the old name has the addresses.
+    world.allocations.pop();
+    assert_eq!(judge(&stored, &world), Verdict::Keep(Keep::InUse));
+}
+
+#[test]
 fn a_later_add_in_the_ledger_counts_if_the_cluster_has_old_volumes() {
     let elsewhere = Candidate { addresses: Vec::new(), ..claim() };
     let of_next_pod = Candidate {
