@@ -94,7 +94,7 @@ fn of_shut_out(mut answer: ConsultResponse) -> ConsultResponse {
         answer.set_standing(Standing::Removed);
         return answer;
     }
-    let who = answer.who.map(|who| IdentifyResponse { has_data: false, ..who });
+    let who = answer.who.map(|who| IdentifyResponse { has_data: false, founder: false, ..who });
     ConsultResponse { who, ..ConsultResponse::default() }
 }
 
@@ -391,6 +391,10 @@ mod tests {
         assert!(
             !is_lost(&[says("q1", 1, true), says("q2", 2, true)], &members),
             "they are about to vote"
+        );
+        assert!(
+            is_lost(&[says("q1", 8, false), of_shut_out(says("q2", 2, true))], &members),
+            "a founder that is shut out cannot vote"
         );
 
         let only_a_vote = StoredMembership::default();
