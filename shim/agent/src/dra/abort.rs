@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_shim::attachment::{Attachment, Stamp};
 use quorate_shim::clock::timeout;
 use quorate_shim::ledger::{self, End};
+use quorate_shim::node::NodeFile;
 use quorate_shim::spool::{self, Entry, PendingCall};
 use quorate_shim::statedir::StateDir;
 use quorate_shim::{epoch, kernel};
@@ -25,7 +26,6 @@ const DISK_TIME: Duration = Duration::from_millis(200);
 /// turn after the call has ended, since the next ADD must find the abort.
 pub(super) async fn run(agent: &Arc<Agent>, request: &Preparation, boot_ns: u64, turn: Turn) {
     let agent = Arc::clone(agent);
-    // The run that delivers the abort fills in the node.
     let attachment = Attachment {
         network: request.profile.clone(),
         container_id: request.device.claim_uid.clone(),
@@ -33,6 +33,9 @@ pub(super) async fn run(agent: &Arc<Agent>, request: &Preparation, boot_ns: u64,
         ..Attachment::default()
     };
     let writing = host::blocking(move || {
+        // Without a name, the run that delivers the abort fills in its own. That can be another one if the node is renamed.
+        let node = NodeFile::read(agent.node_file()).map(|file| file.identity());
+        let attachment = attachment.on(node.unwrap_or_default());
         match write(&agent.dir, &attachment, boot_ns) {
             Ok(()) => agent.spooled.notify_one(),
             Err(error) => tracing::error!(

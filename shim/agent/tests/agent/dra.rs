@@ -297,12 +297,12 @@ async fn a_release_whose_plugin_is_killed_runs_once_more() {
 }
 
 #[tokio::test]
-async fn an_add_whose_plugin_is_killed_is_aborted_by_its_stamp() {
+async fn an_add_whose_plugin_is_killed_is_aborted_by_its_stamp_and_node_name() {
     let site = Site::start();
     fs::write(site.node.path("die"), "").unwrap();
     site.refuses(GET, &device("u1").request(), 500, "SIGKILL").await;
     let stamp: u64 = fs::read_to_string(site.node.path("stamp")).unwrap().trim().parse().unwrap();
-    let parts = ["abort".to_owned(), "claim-u1".to_owned(), stamp.to_string()];
+    let parts = ["abort", "claim-u1", "worker-7", &stamp.to_string()];
     wait_for("the abort", || {
         let files = fs::read_dir(site.node.path("state/spool")).into_iter().flatten().flatten();
         let mut entries = files.flat_map(|file| fs::read_to_string(file.path()));
