@@ -7,7 +7,7 @@
 #
 # `make package` makes the same images without Docker. Change deploy/package/build/images.sh together with this file.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 # The build dependencies of scripts/setup.sh, without those for tests.
 RUN apt-get update \

@@ -28,7 +28,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=scripts/env.sh
 . scripts/env.sh
 
-RUST_NEEDED=1.95
+RUST_NEEDED=1.100
 PLUGINS=/usr/lib/cni
 
 say() { printf 'setup: %s\n' "$*" >&2; }

@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 60
     container:
       # Debian 12. The tests make namespaces, loop devices and overlay mounts, and the last need a real file system.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # In a cgroup namespace of its own, the container could not give controllers to the groups that the tests make.
       options: --privileged --init --cgroupns=host
       volumes: [/dev:/dev, /tmp]

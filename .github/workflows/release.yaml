@@ -34,7 +34,7 @@ jobs:
     timeout-minutes: 120
     container:
       # Debian 12. The tests make namespaces, loop devices and overlay mounts, and the last need a real file system.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # In a cgroup namespace of its own, the container could not give controllers to the groups that the tests make.
       options: --privileged --init --cgroupns=host
       volumes: [/dev:/dev, /tmp]
@@ -60,7 +60,7 @@ jobs:
     needs: [gate, package]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     permissions:
       contents: write
       packages: write

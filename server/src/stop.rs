@@ -87,6 +87,7 @@ fn has_ended(process: &OwnedFd) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
     use std::process::Command;
 
@@ -100,7 +101,7 @@ mod tests {
         let mut other = Command::new("sleep").arg("60").spawn().unwrap();
         fs::write(folder.path().join("LOCK"), other.id().to_string()).unwrap();
         let stopped = stop(folder.path(), Duration::ZERO).await;
-        assert!(matches!(stopped, Err(StopError::Elsewhere { .. })), "{stopped:?}");
+        assert_matches!(stopped, Err(StopError::Elsewhere { .. }));
         assert!(other.try_wait().unwrap().is_none(), "the other process was stopped");
         other.kill().unwrap();
         other.wait().unwrap();

@@ -139,8 +139,8 @@ async fn cluster(world: &mut World) -> Result<()> {
     let stage = world.stage.clone();
     let address = world.stage.clients[0].run(async move || allocate(&stage).await).await?;
 
-    for i in 0..world.cluster.size() {
-        world.disks[i].cut_power()?;
+    for disk in &world.disks {
+        disk.cut_power()?;
     }
     for i in 0..world.cluster.size() {
         world.cluster.kill(i)?;

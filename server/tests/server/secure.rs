@@ -2,6 +2,7 @@
 
 #![expect(deprecated, reason = "the provider of the product: see `tls/src/material.rs`")]
 
+use std::assert_matches;
 use std::future::IntoFuture as _;
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -91,7 +92,7 @@ async fn silent_connections_do_not_delay_others() {
     drop(incoming);
     for stream in &mut silent {
         let ended = tokio::time::timeout(Duration::from_secs(4), stream.read(&mut [0])).await;
-        assert!(matches!(ended, Ok(Ok(0) | Err(_))), "{ended:?}");
+        assert_matches!(ended, Ok(Ok(0) | Err(_)));
     }
 }
 
@@ -145,7 +146,7 @@ async fn grpc_requires_a_client_certificate() {
     // In TLS 1.3 the client finishes its handshake before the server has checked the certificate.
     let mut stream = anonymous(&authority, "h2", address).await;
     let ended = stream.read(&mut [0]).await;
-    assert!(matches!(ended, Ok(0) | Err(_)), "{ended:?}");
+    assert_matches!(ended, Ok(0) | Err(_));
     // The first connection that is served is one with a certificate.
     let stream = TcpStream::connect(address).await.unwrap();
     let connected = otto.connect(stream, Expect::AnyPeer).await.unwrap();

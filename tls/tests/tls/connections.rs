@@ -2,6 +2,7 @@
 
 #![expect(deprecated, reason = "the provider of the product: see `tls/src/material.rs`")]
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -328,14 +329,14 @@ async fn plain_text_against_tls_says_so() {
     let (mut here, there) = duplex(64 * 1024);
     here.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
     let error = server.accept(there).await.unwrap_err();
-    assert!(matches!(error, HandshakeError::NotTls), "{error:?}");
+    assert_matches!(error, HandshakeError::NotTls);
 
     let client = client(&authority.pem, &authority.named("quorate://node/*"));
     let (here, mut there) = duplex(64 * 1024);
     // A SETTINGS frame, the first data of an HTTP/2 server without TLS.
     there.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.unwrap();
     let error = client.connect(here, Expect::AnyPeer).await.unwrap_err();
-    assert!(matches!(error, HandshakeError::NotTls), "{error:?}");
+    assert_matches!(error, HandshakeError::NotTls);
     assert!(!error.is_certificate());
 }
 
@@ -346,11 +347,11 @@ async fn a_peer_that_goes_away_is_no_certificate_error() {
     let (here, there) = duplex(64 * 1024);
     drop(there);
     let error = client.connect(here, Expect::AnyPeer).await.unwrap_err();
-    assert!(matches!(error, HandshakeError::Io(_)), "{error:?}");
+    assert_matches!(error, HandshakeError::Io(_));
     let (here, there) = duplex(64 * 1024);
     drop(here);
     let error = server.accept(there).await.unwrap_err();
-    assert!(matches!(error, HandshakeError::Io(_)), "{error:?}");
+    assert_matches!(error, HandshakeError::Io(_));
 }
 
 #[tokio::test]

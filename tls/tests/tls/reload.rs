@@ -1,5 +1,6 @@
 //! Files that are replaced while the process is running.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use quorate_testbed::certificates::Authority;
@@ -63,5 +64,5 @@ async fn a_ca_is_replaced_in_three_steps() {
     until(&client, &server, |_, server| lasts(6, server)).await;
     let left_behind = Client::new(&old.named("quorate://node/old").inline(&both)).unwrap();
     let error = met(&left_behind, &server).await.unwrap_err();
-    assert!(matches!(error, HandshakeError::Ours { .. }), "{error:?}");
+    assert_matches!(error, HandshakeError::Ours { .. });
 }

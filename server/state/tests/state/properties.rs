@@ -84,7 +84,7 @@ fn agree(steps: &[Step]) {
 /// Checks that state and model report the same slots as full.
 fn same_room(state: &State, model: &Model, ask: &Allocate, at: At) {
     // Plugins of earlier releases name no node.
-    let node = Some(&ask.attachment.node).filter(|_| !at.revision.index.is_multiple_of(4));
+    let node = (!at.revision.index.is_multiple_of(4)).then_some(&ask.attachment.node);
     let reported = state.full(node, &ask.space, &ask.slots, at.clock).into_iter();
     let reported = Vec::from_iter(reported.map(|full| (full.slot, full.pools)));
     assert_eq!(reported, model.full(node, &ask.space, &ask.slots, at), "{ask:?}");

@@ -138,7 +138,7 @@ impl Machines {
 impl Machine {
     async fn churn(&self) {
         let mut newest = None;
-        for number in 0_u32.. {
+        for number in 0..u32::MAX {
             world::pause(50, 400).await;
             let _busy = self.busy.lock().await;
             if self.condition.get() != Condition::Well {

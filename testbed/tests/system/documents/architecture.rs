@@ -57,7 +57,7 @@ pub(super) fn prose(document: &str) -> Vec<&str> {
 fn quoted(document: &str) -> Vec<(String, String)> {
     let text = prose(document).join("\n");
     let parts: Vec<&str> = text.split('`').collect();
-    parts.chunks_exact(2).map(|pair| (pair[0].to_owned(), pair[1].to_owned())).collect()
+    parts.as_chunks().0.iter().map(|&[before, quoted]| (before.into(), quoted.into())).collect()
 }
 
 /// Whether a quoted text names a file or folder of this repository.

@@ -407,6 +407,8 @@ async fn write_status(controller: &Controller, before: &Object, status: Status) 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use serde_json::json;
 
     use super::*;
@@ -418,6 +420,6 @@ mod tests {
         object.status.set(object.generation, Why::Applied, "");
         assert_eq!(unreached(&object, &Error::Usage("no answer")), Verdict::Nothing);
         let verdict = unreached(&object, &ControllerError::TooOld.into());
-        assert!(matches!(verdict, Verdict::Condition(Why::Waiting, _)), "{verdict:?}");
+        assert_matches!(verdict, Verdict::Condition(Why::Waiting, _));
     }
 }

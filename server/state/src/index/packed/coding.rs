@@ -73,7 +73,7 @@ pub(super) fn is_id(container: &str) -> bool {
 /// Packs two hexadecimal digits into each byte.
 pub(super) fn half(digits: &[u8]) -> impl Iterator<Item = u8> {
     let value = |digit: u8| (digit & 15) + 9 * (digit >> 6);
-    digits.chunks_exact(2).map(move |pair| value(pair[0]) << 4 | value(pair[1]))
+    digits.as_chunks().0.iter().map(move |&[high, low]| value(high) << 4 | value(low))
 }
 
 /// Unpacks the digits that [`half`] has packed.

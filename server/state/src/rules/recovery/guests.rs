@@ -29,7 +29,7 @@ impl Apply<'_> {
                 let Some(identity) = self.state.waits_for(old).filter(|name| is_of_vm(name)) else {
                     continue;
                 };
-                let identity = Some(identity).filter(|_| old.rank > Rank::Unproven);
+                let identity = (old.rank > Rank::Unproven).then_some(identity);
                 let key = AddressKey { space: space.to_owned(), address: family.address(*number) };
                 let cool_down_ms = self.state.cool_down_ms(space, key.address, identity);
                 let until = old.released.plus_ms(cool_down_ms);

@@ -1,5 +1,7 @@
 //! G3: a repeated ADD of one attachment gets the same addresses; a repeated DEL succeeds.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use quorate_state::command::{Allocate, Command, Release};
 use quorate_state::record::{Allocation, Assigned};
@@ -86,7 +88,7 @@ proptest! {
             let (Command::Release(ask) | Command::Abort(ask)) = scene.command else { return };
             if scene.outcome.is_ok() {
                 let (outcome, after) = again(scene.after, scene.command, scene.at);
-                assert!(matches!(outcome, Ok(Done::Released(_))), "{outcome:?}");
+                assert_matches!(outcome, Ok(Done::Released(_)));
                 expect_others_untouched(scene, ask, &after);
             }
         })?;

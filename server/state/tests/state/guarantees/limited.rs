@@ -98,7 +98,7 @@ fn judge_subnets(scene: &Scene<'_>) {
         let is_idle = matches!(scene.command, Command::ReleaseSubnets(node) if was.placement.nodes.contains(node))
             && scene.before.pool(&was.key).is_some_and(|it| it.inline)
             && scene.before.counters(&was.key).is_some_and(|it| it.allocated == 0);
-        assert_eq!(scene.after.pool(&was.key).map(|now| &now.spec), Some(was).filter(|_| !is_idle));
+        assert_eq!(scene.after.pool(&was.key).map(|now| &now.spec), (!is_idle).then_some(was));
     }
 }
 

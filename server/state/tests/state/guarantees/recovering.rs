@@ -2,6 +2,7 @@
 //! backup is, and every running container keeps its addresses. The same is true for a cluster that
 //! was initialized after its disks were lost.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -252,7 +253,7 @@ proptest! {
                     assert_eq!(restored.say(&Command::SkipNode(node.clone())), Ok(Done::Skipped));
                 }
                 let finished = restored.say(&Command::FinishRecovery { nodes });
-                assert!(matches!(finished, Err(Refusal::NodesSilent { count: 1, .. })), "{finished:?}");
+                assert_matches!(finished, Err(Refusal::NodesSilent { count: 1, .. }));
             }
         })?;
     }

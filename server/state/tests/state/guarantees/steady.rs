@@ -1,6 +1,7 @@
 //! G12: a pod whose identity returns gets the address that its interface released last, and a
 //! virtual machine keeps its addresses when it migrates.
 
+use std::assert_matches;
 use std::net::IpAddr;
 
 use proptest::prelude::*;
@@ -59,7 +60,7 @@ fn judge(scene: &Scene<'_>) {
         after(1, &mut state, &del(ask));
         for one in allocation.own() {
             let status = state.hold(&one.pool.space, one.address.addr());
-            assert!(matches!(status, Some(Hold::Owned(_))), "{status:?}");
+            assert_matches!(status, Some(Hold::Owned(_)));
         }
         return;
     }
