@@ -168,7 +168,7 @@ pub fn fields(style: Style, rows: impl IntoIterator<Item = (&'static str, Value)
 
 fn blank(style: Style) -> Table {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING);
+    table.load_style(presets::NOTHING);
     if style.colour {
         table.enforce_styling();
     } else {

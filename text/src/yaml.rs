@@ -90,7 +90,11 @@ fn options(scalar_bytes: usize, aliases: usize) -> Options {
         strict_booleans: true,
         ignore_binary_tag_for_string: true,
         leading_zero_numbers_as_strings: true,
-        underscored_numbers_as_strings: true,
+        allow_numeric_underscores: false,
+        lowercase_radix_prefixes_only: true,
+        // Templates put numbers in quotes.
+        coerce_quoted_scalars: true,
+        reject_tagged_field_names: false,
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
     }
 }
@@ -98,11 +102,11 @@ fn options(scalar_bytes: usize, aliases: usize) -> Options {
 /// Reads all documents. What only libyaml would take is repaired, and read again.
 fn read<T: DeserializeOwned, C: Default + Extend<T>>(
     text: &str,
-    duplicate_keys: DuplicateKeyPolicy,
+    adjust: impl FnOnce(&mut Options),
 ) -> Result<C, Error> {
     use serde_saphyr::Error::{ExternalMessage, TaggedScalarCannotDeserializeIntoString};
     let mut options = options(text.len().saturating_add(MAX_REPEATED), usize::MAX);
-    options.duplicate_keys = duplicate_keys;
+    adjust(&mut options);
     let most = &mut options.alias_limits.max_total_replayed_events;
     *most = MAX_REPEATED_VALUES.saturating_add(text.len()).min(*most);
     let read = |text: &str| serde_saphyr::from_str_multiple_with_options(text, options.clone());
@@ -125,7 +129,11 @@ fn read<T: DeserializeOwned, C: Default + Extend<T>>(
 /// # Errors
 /// At the first mistake. A key that occurs twice is one.
 pub fn documents<T: DeserializeOwned, C: Default + Extend<T>>(text: &str) -> Result<C, Error> {
-    read(text, DuplicateKeyPolicy::Error)
+    read(text, |options| {
+        options.duplicate_keys = DuplicateKeyPolicy::Error;
+        // The type says where a number belongs, so `30_000` can be one there and a text elsewhere.
+        options.allow_numeric_underscores = true;
+    })
 }
 
 /// The same for documents of any kind. If a key occurs twice, the later one counts, as in JSON.
@@ -133,7 +141,7 @@ pub fn documents<T: DeserializeOwned, C: Default + Extend<T>>(text: &str) -> Res
 /// # Errors
 /// If the text is not YAML.
 pub fn values(text: &str) -> Result<Vec<Value>, Error> {
-    read(text, DuplicateKeyPolicy::LastWins)
+    read(text, |options| options.duplicate_keys = DuplicateKeyPolicy::LastWins)
 }
 
 /// The documents of a text that is too large to be held in memory. It must not have aliases.
@@ -157,7 +165,18 @@ pub fn write(value: &impl Serialize) -> Result<String, WriteError> {
 mod tests {
     use serde_json::json;
 
-    use super::{values, write};
+    use super::{documents, values, write};
+
+    #[test]
+    fn a_value_is_a_number_where_one_is_expected() {
+        for text in ["30000", "30_000", "\"30000\"", "'30000'", "0x7530"] {
+            assert_eq!(documents::<u64, Vec<_>>(text).unwrap(), [30_000], "{text}");
+        }
+        for text in ["30_000", "007", "0X10"] {
+            assert_eq!(documents::<String, Vec<_>>(text).unwrap(), [text]);
+            assert_eq!(values(text).unwrap(), [text]);
+        }
+    }
 
     #[test]
     fn texts_stay_texts() {

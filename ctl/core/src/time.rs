@@ -16,7 +16,7 @@ pub fn now_ms() -> u64 {
 pub fn local(ms: u64) -> String {
     let known = i64::try_from(ms).ok().filter(|ms| *ms > 0);
     match known.and_then(|ms| Timestamp::from_millisecond(ms).ok()) {
-        Some(time) => time.to_zoned(TimeZone::system()).strftime("%F %T").to_string(),
+        Some(time) => time.to_zoned_datetime(TimeZone::system()).strftime("%F %T").to_string(),
         None => "-".to_owned(),
     }
 }

@@ -53,15 +53,17 @@ pub fn repaired(text: &str) -> String {
         removed += change.bytes.len();
         while let Some((bytes, kind)) = tokens.next_if(|(bytes, _)| bytes.start < at) {
             match kind {
-                TokenType::FlowSequenceStart | TokenType::FlowMappingStart => brackets += 1,
-                TokenType::FlowSequenceEnd | TokenType::FlowMappingEnd => {
+                TokenType::FlowSequenceStart { .. } | TokenType::FlowMappingStart { .. } => {
+                    brackets += 1
+                }
+                TokenType::FlowSequenceEnd { .. } | TokenType::FlowMappingEnd { .. } => {
                     brackets = brackets.saturating_sub(1);
                 }
-                TokenType::Scalar(style, _) => {
-                    last_value = (bytes.end, style == ScalarStyle::Plain)
+                TokenType::Scalar { style, .. } => {
+                    last_value = (bytes.end, matches!(style, ScalarStyle::Plain { .. }))
                 }
                 // Their names can end with a dash.
-                TokenType::Alias(_) | TokenType::Anchor(_) | TokenType::Tag(..) => {
+                TokenType::Alias { .. } | TokenType::Anchor { .. } | TokenType::Tag { .. } => {
                     last_value = (bytes.end, false)
                 }
                 _ => {}

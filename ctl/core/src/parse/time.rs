@@ -2,7 +2,7 @@
 
 use jiff::civil::{DateTime, Time};
 use jiff::fmt::rfc2822;
-use jiff::{Timestamp, ToSpan as _, Zoned};
+use jiff::{Timestamp, ToSpan as _, ZonedDateTime};
 use quorate_text::duration;
 
 use super::ParseError;
@@ -20,10 +20,10 @@ const FORMATS: [&str; 7] = [
 
 /// Reads a time as milliseconds since 1970. Without a time zone it is local, and `2h` is two hours ago.
 pub fn parse(text: &str) -> Result<u64, ParseError> {
-    parse_at(text, &Zoned::now())
+    parse_at(text, &ZonedDateTime::now())
 }
 
-fn parse_at(text: &str, now: &Zoned) -> Result<u64, ParseError> {
+fn parse_at(text: &str, now: &ZonedDateTime) -> Result<u64, ParseError> {
     let text = text.trim().trim_matches(['"', '\'']);
     let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     let time = match (since_1970(text), ago(text)) {
@@ -55,7 +55,7 @@ fn ago(text: &str) -> Result<std::time::Duration, duration::Error> {
     duration::parse(text.strip_suffix("ago").or(text.strip_suffix("AGO")).unwrap_or(text))
 }
 
-fn absolute(text: &str, now: &Zoned) -> Result<Timestamp, ParseError> {
+fn absolute(text: &str, now: &ZonedDateTime) -> Result<Timestamp, ParseError> {
     if let Ok(time) = rfc2822::parse(text) {
         return Ok(time.timestamp());
     }
@@ -69,7 +69,7 @@ fn absolute(text: &str, now: &Zoned) -> Result<Timestamp, ParseError> {
         return Ok(time);
     }
     let civil = civil(&text, now).ok_or(ParseError::Time)?;
-    let local = now.time_zone().to_ambiguous_zoned(civil);
+    let local = now.time_zone().to_ambiguous_zoned_datetime(civil);
     match zone.map(str::to_uppercase) {
         None if local.is_ambiguous() => Err(ParseError::ClocksChanged),
         None => local.unambiguous().map(|time| time.timestamp()).or(Err(ParseError::Time)),
@@ -90,7 +90,7 @@ fn is_zone(word: &str) -> bool {
 }
 
 /// Reads a text in lower case that has no time zone.
-fn civil(text: &str, now: &Zoned) -> Option<DateTime> {
+fn civil(text: &str, now: &ZonedDateTime) -> Option<DateTime> {
     let (day, clock) = match text.split_once(' ').unwrap_or((text, "00:00")) {
         ("today", clock) => (now.date(), clock),
         ("yesterday", clock) => (now.date().yesterday().ok()?, clock),
@@ -108,7 +108,7 @@ fn civil(text: &str, now: &Zoned) -> Option<DateTime> {
 }
 
 /// The time of a line of `journalctl`, or of the kubelet's log: this year, unless that is still to come.
-fn without_year(text: &str, now: &Zoned) -> Option<DateTime> {
+fn without_year(text: &str, now: &ZonedDateTime) -> Option<DateTime> {
     let (format, text) = match text.strip_prefix(['i', 'w', 'e', 'f']) {
         Some(rest) if rest.starts_with(|c: char| c.is_ascii_digit()) => {
             ("%Y %m%d %H:%M:%S%.f", rest)
@@ -129,7 +129,7 @@ mod tests {
 
     fn read(text: &str) -> Result<String, ParseError> {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        let now = "2026-12-21T15:03:00Z".parse::<Timestamp>().unwrap().to_zoned(zone);
+        let now = "2026-12-21T15:03:00Z".parse::<Timestamp>().unwrap().to_zoned_datetime(zone);
         parse_at(text, &now).map(|ms| rfc3339(ms).unwrap())
     }
 

@@ -31,7 +31,7 @@ pub(super) fn name_of(backup: &Backup) -> String {
 fn parse((name, bytes): (String, u64)) -> Option<StoredBackup> {
     let (time, id) = name.strip_prefix("quorate-")?.strip_suffix(".backup")?.split_once('-')?;
     let (id, settings_only) = id.strip_suffix(SETTINGS).map_or((id, false), |id| (id, true));
-    let time = DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
+    let time = DateTime::strptime(TIME, time).ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
     let made_ms = time.timestamp().as_millisecond().try_into().ok()?;
     let is_id = id.len() == ID_CHARS && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
     is_id.then(|| StoredBackup::new(&name, id, made_ms, bytes, settings_only))
