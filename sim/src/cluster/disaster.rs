@@ -378,6 +378,8 @@ impl Cluster {
             && self.leader_state().is_none_or(|state| state.is_recovering)
         {
             self.finish_recovery().await.unwrap_or_default();
+            // The judges learn from this that the recovery is over.
+            self.record_leader();
         }
     }
 
