@@ -173,13 +173,12 @@ impl Binaries {
     }
 }
 
-/// The folder `target/PROFILE` of a program, which is either there or, if it is a test, in `deps`.
+/// The folder `target/PROFILE` of a program, which is either there or, if it is a test, in `build/PACKAGE/HASH/out`.
 fn profile_folder(program: &Path) -> Result<PathBuf> {
     let folder = program.parent().context("the running program has no folder")?;
-    match folder.parent() {
-        Some(profile) if folder.ends_with("deps") => Ok(profile.to_owned()),
-        _ => Ok(folder.to_owned()),
-    }
+    let build =
+        folder.ancestors().nth(3).filter(|it| it.ends_with("build") && folder.ends_with("out"));
+    Ok(build.and_then(Path::parent).unwrap_or(folder).to_owned())
 }
 
 #[cfg(test)]
@@ -188,7 +187,9 @@ mod tests {
 
     #[test]
     fn tests_and_programs_use_the_folder_of_their_profile() {
-        for program in ["/t/release/deps/burst-0a1b", "/t/release/quorate-jepsen"] {
+        for program in
+            ["/t/release/build/quorate-bench/0a1b/out/burst-0a1b", "/t/release/quorate-jepsen"]
+        {
             assert_eq!(profile_folder(Path::new(program)).unwrap(), Path::new("/t/release"));
         }
     }
