@@ -12,6 +12,8 @@ use serde_saphyr::{
     DuplicateKeyPolicy, MessageFormatter as _, NonFiniteFloatPolicy, Options, UserMessageFormatter,
 };
 
+use crate::words::excerpt;
+
 pub use repair::repaired;
 pub use serde_saphyr::SerializeError as WriteError;
 
@@ -37,7 +39,8 @@ pub struct Error {
 impl From<serde_saphyr::Error> for Error {
     fn from(error: serde_saphyr::Error) -> Error {
         use serde_saphyr::Error::{
-            AliasError, AliasReplayLimitExceeded, Budget, ExternalMessage, IOError, Unexpected,
+            AliasError, AliasReplayLimitExceeded, Budget, ExternalMessage, IOError,
+            SerdeUnknownField, Unexpected,
         };
         let mut cause = &error;
         while let AliasError { error, .. } = cause {
@@ -60,10 +63,16 @@ impl From<serde_saphyr::Error> for Error {
             Unexpected { expected, .. } if expected.contains("scalar") => {
                 "expected a single value".to_owned()
             }
-            IOError { cause } => cause.to_string(),
-            other => {
-                crate::words::excerpt(&UserMessageFormatter.format_message(other), MAX_MESSAGE)
+            // With the library's quotes around each key, the list of a pool's keys would be cut off.
+            SerdeUnknownField { field, expected, .. } => {
+                let expected = expected.join(", ");
+                excerpt(
+                    &format!("unknown field `{field}`, expected one of {expected}"),
+                    MAX_MESSAGE,
+                )
             }
+            IOError { cause } => cause.to_string(),
+            other => excerpt(&UserMessageFormatter.format_message(other), MAX_MESSAGE),
         };
         let number = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
         let place = error.location().map(|at| (number(at.line()), number(at.column())));
