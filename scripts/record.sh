@@ -20,12 +20,15 @@ run 500 determinism_replicas_agree
 run 100 cool_down_forced_reuse
 run 100 the_objects_of_one_cluster
 run 200 g1_recovering_what_lives
-run 400 g1_skipped_nodes_keep
+run 150 g1_what_lives_is_never_given_again_after
 run 100 g5_twins
 run 200 g13_watchful_no_add
 run 300 g14_guest_also_while
 run 300 g16_limited_a_subnet_with_pods
 run 50 g16_limited_a_subnet_keeps_a_gateway
+run 400 g17_no_unrelated_pod
+run 200 answers_to_probes_agree
+run 200 limits_and_subnets_agree
 run 150 addresses_of_another_plugin_are_safe
 run 100 certificates_agree_with_the_model
 

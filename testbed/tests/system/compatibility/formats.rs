@@ -1,5 +1,8 @@
 //! The files that a cluster of each release left: the data folders of three replicas, a backup, the files of a node,
 //! and what `quoratectl -o json` printed last. The release of `web-7` waits in the node's spool.
+//!
+//! The replicas in `killed-N.tar.gz` were killed right after their last answer, one of them three ADDs before the others. No
+//! checkpoint has these ADDs, and the cluster versions decide them differently. So a replay by the wrong rules shows.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -33,7 +36,7 @@ struct Format {
     attachment: (&'static str, &'static str),
 }
 
-const FORMATS: [Format; 3] = [
+const FORMATS: [Format; 4] = [
     Format {
         name: "format-1",
         archive: include_bytes!("format-1.tar.gz"),
@@ -52,7 +55,27 @@ const FORMATS: [Format; 3] = [
         lists: 7,
         attachment: ("net", "net1"),
     },
+    FORMAT_4,
 ];
+
+const FORMAT_4: Format = Format {
+    name: "format-4",
+    archive: include_bytes!("format-4.tar.gz"),
+    lists: 7,
+    attachment: ("net", "net1"),
+};
+
+const KILLED: [Format; 4] = [
+    killed("killed-1", include_bytes!("killed-1.tar.gz")),
+    killed("killed-2", include_bytes!("killed-2.tar.gz")),
+    killed("killed-3", include_bytes!("killed-3.tar.gz")),
+    killed("killed-4", include_bytes!("killed-4.tar.gz")),
+];
+
+/// Such a sample has only the replicas and the list of addresses.
+const fn killed(name: &'static str, archive: &'static [u8]) -> Format {
+    Format { name, archive, lists: 1, attachment: ("", "") }
+}
 
 struct Sample {
     format: Format,
@@ -88,10 +111,10 @@ impl Sample {
         Ok(cluster)
     }
 
-    /// Starts one replica from the backup.
-    async fn restored(&self) -> Result<Cluster> {
+    /// Starts one replica from a backup.
+    async fn restored(&self, backup: &str) -> Result<Cluster> {
         let mut cluster = Cluster::start(Config { replicas: 1, ..config() }).await?;
-        cluster.restore_backup(self.path("quorate.backup").to_str().context("a path")?)?;
+        cluster.restore_backup(self.path(backup).to_str().context("a path")?)?;
         cluster.ready().await?;
         Ok(cluster)
     }
@@ -270,10 +293,39 @@ async fn backups_of_the_releases_can_be_restored_and_upgraded() -> Result<()> {
                 ensure!(changes.remove(0)["method"] == "Backup");
             }
         }
-        let mut cluster = sample.restored().await?;
+        let mut cluster = sample.restored("quorate.backup").await?;
         sample.is_in(&cluster, &then).await?;
         upgrade(&mut cluster).await?;
         sample.is_in(&cluster, &then).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_released_settings_backup_can_be_restored() -> Result<()> {
+    let sample = Sample::unpack(FORMAT_4)?;
+    let (cluster, then) = (sample.restored("quorate.settings.backup").await?, sample.printed()?);
+    let mut pools = then["pools"].clone();
+    // The counts of a pool come back with the reports of the nodes.
+    let settings = ["name", "space", "cidr", "gateway", "disabled", "group", "priority"];
+    for pool in pools["pools"].as_array_mut().context("no pools")? {
+        pool.as_object_mut().context("no pool")?.retain(|key, _| settings.contains(&key.as_str()));
+    }
+    for (then, line) in [(&pools, "pool list"), (&then["reservations"], "reservation list")] {
+        let lost = lost(then, &list(&cluster, line)?, line);
+        ensure!(lost.is_none(), "{lost:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_of_killed_replicas_is_replayed_by_the_rules_of_its_time() -> Result<()> {
+    for format in KILLED {
+        let sample = Sample::unpack(format)?;
+        let mut cluster = sample.cluster().await?;
+        sample.is_in(&cluster, &sample.printed()?).await?;
+        upgrade(&mut cluster).await?;
+        sample.is_in(&cluster, &sample.printed()?).await?;
     }
     Ok(())
 }

@@ -87,3 +87,8 @@ fn version_2_decides_as_in_0_3_0() {
 fn version_3_decides_as_in_0_3_0() {
     assert_decides_as("0.3.0", 3);
 }
+
+#[test]
+fn version_4_decides_as_in_0_4_0() {
+    assert_decides_as("0.4.0", 4);
+}

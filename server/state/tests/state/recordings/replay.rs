@@ -14,9 +14,8 @@ use super::{Sequence, answer};
 /// It has the outcome of each step, or `-` if the leader would not have proposed the command. The hash covers all answers,
 /// events and digests so far. Each step shows one byte of it, which is enough to find where a difference begins.
 pub(super) fn run(Sequence { steps }: &Sequence, version: u32) -> String {
-    // A fifth of the sequences are upgraded halfway, which is often in a recovery.
-    let upgrade_at = (version > 1 && steps.len().is_multiple_of(5)).then_some(steps.len() / 2);
-    let mut supported = if upgrade_at.is_some() { version - 1 } else { version };
+    let mut supported = first_version(steps.len(), version);
+    let upgrade_at = (supported < version).then_some(steps.len() / 2);
     let copied = BTreeSet::from_iter(steps.iter().filter_map(|step| step.back_to));
     let (mut state, mut copies, mut at) = (State::new(), BTreeMap::new(), At::default());
     let (mut line, mut hash) = (String::new(), 0);
@@ -55,6 +54,17 @@ pub(super) fn run(Sequence { steps }: &Sequence, version: u32) -> String {
         line += &format!("{name}:{:02x} ", hash & 0xff);
     }
     format!("{line}{hash:016x} {:032x}", state.digest())
+}
+
+/// Some sequences begin at an earlier version, and are upgraded halfway, which is often in a recovery.
+fn first_version(steps: usize, version: u32) -> u32 {
+    match (version, steps % 10) {
+        (2.., 0 | 5) => version - 1,
+        // Stored data of any earlier version is raised to 4 in one step.
+        (4, 1) => 1,
+        (4, 2) => 2,
+        _ => version,
+    }
 }
 
 /// The command as a leader would propose it at the `present` cluster version.

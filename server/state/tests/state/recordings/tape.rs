@@ -50,10 +50,8 @@ impl Drop for Tape {
     fn drop(&mut self) {
         let sequence = Sequence { steps: RECORDING.take().expect("one tape at a time").steps };
         self.append("sequences", &sequence.encode_length_delimited_to_vec());
-        for version in 1..=VERSION {
-            let line = replay::run(&sequence, version) + "\n";
-            self.append(&format!("version-{version}"), line.as_bytes());
-        }
+        let line = replay::run(&sequence, VERSION) + "\n";
+        self.append(&format!("version-{VERSION}"), line.as_bytes());
     }
 }
 
