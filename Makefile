@@ -203,7 +203,7 @@ test-arm64: ## Build plugin and agent for arm64, and use them under qemu-user; n
 	@scripts/setup.sh arm64
 	@deploy/package/test-arm64.sh
 
-test-upgrade: ## Test this build beside the released binaries, which it builds from git if they are missing
+test-upgrade: ## Test this build beside the binaries of the last release, which it builds from git if they are missing
 	@scripts/setup.sh test
 	@scripts/released.sh --build >/dev/null
 	@$(ENV) $(DEBUG)

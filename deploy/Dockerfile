@@ -1,7 +1,7 @@
 # Two images, built from the root of the repository:
 #
-#   docker build -f deploy/Dockerfile --target server -t REGISTRY/quorate-server:0.4.0 .
-#   docker build -f deploy/Dockerfile --target agent  -t REGISTRY/quorate-agent:0.4.0 .
+#   docker build -f deploy/Dockerfile --target server -t REGISTRY/quorate-server:0.5.0 .
+#   docker build -f deploy/Dockerfile --target agent  -t REGISTRY/quorate-agent:0.5.0 .
 #
 # All stages use Debian 12, because quorate-server is linked with its RocksDB library.
 #
@@ -32,7 +32,7 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/server/ /usr/local/bin/
 LABEL org.opencontainers.image.title=quorate-server \
-      org.opencontainers.image.version=0.4.0 \
+      org.opencontainers.image.version=0.5.0 \
       org.opencontainers.image.licenses=Apache-2.0
 USER 65532:65532
 EXPOSE 7600 7601
@@ -42,6 +42,6 @@ ENTRYPOINT ["/usr/local/bin/quorate-server"]
 FROM debian:12-slim AS agent
 COPY --from=build /out/agent/ /usr/local/bin/
 LABEL org.opencontainers.image.title=quorate-agent \
-      org.opencontainers.image.version=0.4.0 \
+      org.opencontainers.image.version=0.5.0 \
       org.opencontainers.image.licenses=Apache-2.0
 ENTRYPOINT ["/usr/local/bin/quorate-agent"]

@@ -77,7 +77,7 @@ missing_packages() {
   [ -x "$PLUGINS/bridge" ] && [ -x "$PLUGINS/host-local" ] || echo containernetworking-plugins
   have ip || echo iproute2
   have ping || echo iputils-ping
-  # Needed by `deploy/from-whereabouts.sh`.
+  # Needed by the tutorial, and by the scripts that make and test packages.
   have jq || echo jq
   # Tests of the plugin use it to cause disk errors.
   have strace || echo strace

@@ -20,7 +20,7 @@ skip "another test runs it as a child process"
 skip "takes minutes: \`make takeover\`"
 [ -n "${LONG:-}" ] || skip "takes long" "\`make test-long\` runs them."
 if ! type -P kube-apiserver etcd kubectl helm >/dev/null; then
-  for reason in "needs Kubernetes"{,", and takes long"," and the released binaries"}; do
+  for reason in "needs Kubernetes"{,", and takes long"}; do
     skip "$reason" "scripts/setup.sh kubernetes installs it."
   done
 elif [ -z "${LONG:-}" ]; then
@@ -29,7 +29,7 @@ fi
 [ "$(id -u)" -eq 0 ] || skip "needs root" "Run them as root."
 [ -f "${QUORATE_REAL_CLUSTER:-}" ] ||
   skip "needs the files of a real cluster" "They are not part of this repository: set QUORATE_REAL_CLUSTER to their archive."
-# A machine without the released binaries builds them from git, once. If it cannot, the next call says why.
+# A machine without the binaries of the last release builds them from git, once. If it cannot, the next call says why.
 scripts/released.sh --build >/dev/null || true
 if released="$(scripts/released.sh 2>&1)"; then
   export QUORATE_RELEASED="$released"
@@ -37,7 +37,7 @@ elif [ -n "${QUORATE_RELEASED:-}" ]; then
   echo "QUORATE_RELEASED is set, but: $released" >&2
   exit 1
 else
-  for reason in "needs "{,"Kubernetes and "}"the released binaries"; do skip "$reason" "$released"; done
+  skip "needs the released binaries" "$released"
 fi
 trap '[ ${#notes[@]} -eq 0 ] || printf "%s\n" "${notes[@]}"' EXIT
 

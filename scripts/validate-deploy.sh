@@ -86,8 +86,8 @@ for overlay in deploy/kustomize/base deploy/kustomize/one-node "$folder"/{enrolm
   { cat deploy/kustomize/namespace.yaml; echo ---; "$venv/bin/kubectl" kustomize "$overlay"; } >"$file"
   rendered+=("$file")
 done
-PATH="$venv/bin:$PATH" scripts/released.sh --manifests >"$folder/released.yaml"
+scripts/released.sh --chart | tar -C "$folder" -xzf -
 # Run the binaries as in the manifests, as root of new network and mount namespaces.
 own=(unshare --net --mount)
 [ "$(id -u)" -eq 0 ] || own+=(--map-root-user)
-"${own[@]}" "$venv/bin/python" deploy/validate/main.py . "$(cd "$bin" && pwd)" "$folder/released.yaml" "${rendered[@]}"
+"${own[@]}" "$venv/bin/python" deploy/validate/main.py . "$(cd "$bin" && pwd)" "$folder/quorate" "${rendered[@]}"

@@ -1,7 +1,9 @@
 """Renders the Helm chart."""
 
 import pathlib
+import shutil
 import subprocess
+import tempfile
 
 import yaml
 
@@ -22,16 +24,24 @@ def read(name):
     return yaml.safe_load((CHART / name).read_text())
 
 
-def template(values, *flags):
+def template(values, *flags, source=CHART):
     """The text that Helm renders for values in the form of `--set`."""
     done = subprocess.run(
-        ["helm", "template", "quorate", CHART, "--namespace=quorate", "--kube-version=1.30.0", f"--set={values}", *flags],
+        ["helm", "template", "quorate", source, "--namespace=quorate", "--kube-version=1.30.0", f"--set={values}", *flags],
         capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise Refused(done.stderr)
     return done.stdout
 
 
-def render(values, *flags):
+def render(values, *flags, source=CHART):
     """The objects for these values, with their namespace."""
-    return Objects(parse((DEPLOY / "kustomize/namespace.yaml").read_text()) + parse(template(values, *flags)))
+    return Objects(parse((DEPLOY / "kustomize/namespace.yaml").read_text()) + parse(template(values, *flags, source=source)))
+
+
+def render_with_values_of(other: pathlib.Path) -> Objects:
+    """The objects after `helm upgrade --reuse-values` from another chart, whose defaults then replace ours."""
+    with tempfile.TemporaryDirectory(prefix="quorate-chart.") as folder:
+        shutil.copytree(CHART, folder, dirs_exist_ok=True)
+        shutil.copy(other / "values.yaml", folder)
+        return render("", source=folder)

@@ -28,7 +28,7 @@ CONTROLLER = "controller.enabled=true"
 REFUSE = "enrolment.sharedCertificate=refuse"
 ON_HOST = "server.hostNetwork=true,server.clusterIPs={10.96.0.20,10.96.0.21,10.96.0.22},nodes.layout=openshift"
 JOINED = "clusterName=east,server.external={a=10.0.0.1:7600,b=[fd00::2]:7600,c=10.0.0.3:30762}"
-# As after `helm upgrade --reuse-values` from 0.2.0.
+# Values that an installation of the last release lacks if it was always upgraded with `--reuse-values`.
 REUSED = ",".join(f"{key}=null" for key in (
     "nodes.multusCniDir", "backup", "enrolment", "tls.refuse", "server.external", "server.hostNetwork", "server.clusterIPs",
     "server.expose", "controller", "dra", "nodes.kubeletDir", "server.storage.type"))
@@ -97,7 +97,7 @@ REFUSED = {
 # Fields that Kubernetes refuses to change.
 IMMUTABLE = {
     "StatefulSet": ["selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"],
-    "DaemonSet": ["selector"], "Service": ["clusterIP"], "PriorityClass": ["value", "preemptionPolicy"],
+    "DaemonSet": ["selector"], "Deployment": ["selector"], "Service": ["clusterIP"], "PriorityClass": ["value", "preemptionPolicy"],
 }
 
 
@@ -337,15 +337,14 @@ def problems(variants, overlays, facts):
             general, own = [r for r in rules.RULES if r.__name__ not in VARIANTS[values]], RULES
         for rule, seen in [(r, without_jobs(objects)) for r in general] + [(r, objects) for r in own]:
             yield from (f"chart with {values[:40]!r}: {problem} ({rule.__name__})" for problem in rule(seen, facts))
-    for objects in (overlays["base"], variants[""]):
-        yield from the_last_release_moves_over_with_its_volumes(objects, facts)
+    yield from _upgrades(variants, overlays["base"], facts)
     for name, flags in (("base", [chart.BEFORE_TOKENS]), ("enrolment", [])):
         texts = [{json.dumps(o, sort_keys=True) for o in objects.all if o["metadata"]["name"] != "quorate-register"}
                  for objects in (overlays[name], chart.render("tls.method=provided", "--no-hooks", *flags))]
         if texts[0] != texts[1]:
             yield f"the overlay {name} and the chart give different objects"
     if chart.render(REUSED).all != variants[""].all:
-        yield "the values of 0.2.0 give other objects than the defaults"
+        yield "the templates have other defaults than values.yaml for values that `--reuse-values` leaves out"
     old = chart.render("", chart.BEFORE_TOKENS)
     if "token" in old.agent.volumes() or {enrolment_of(job) for job in jobs(old)} != {"always"}:
         yield "before Kubernetes 1.30, nodes must get the shared certificate and no token"
@@ -368,6 +367,22 @@ def problems(variants, overlays, facts):
         except chart.Refused as error:
             if word not in str(error):
                 yield f"the chart refuses {values} without naming {word}: {error}"
+
+
+def _upgrades(variants: dict[str, Objects], base: Objects, facts: SimpleNamespace) -> Iterator[str]:
+    """Compares the chart and the kustomize base with those of the last release."""
+    def released(values: str, *flags: str) -> Objects:
+        return chart.render(values, "--no-hooks", *flags, source=facts.released_chart)
+
+    old_base = released("tls.method=provided", chart.BEFORE_TOKENS)
+    old_base.all = [o for o in old_base.all if o["metadata"]["name"] != "quorate-register"]
+    pairs = [(old_base, base), (old_base, variants[""]), (facts.released, variants[""]), (released(EVERYTHING), variants[EVERYTHING])]
+    try:
+        pairs.append((facts.released, chart.render_with_values_of(facts.released_chart)))
+    except chart.Refused as error:
+        yield f"the chart refuses the values of the last release: {error}"
+    for old, new in pairs:
+        yield from the_last_release_moves_over_with_its_volumes(new, SimpleNamespace(released=old))
 
 
 def _embedded(objects, facts):

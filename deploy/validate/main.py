@@ -1,8 +1,8 @@
-"""Checks the rendered manifests: `main.py ROOT BINARIES RELEASED RENDERED...`, with the manifests of 0.1.0, and one
-file for each overlay, named after it.
+"""Checks the rendered manifests: `main.py ROOT BINARIES RELEASED RENDERED...`, with the folder of the last release's
+chart, and one file for each overlay, named after it.
 
 1. The schemas of Kubernetes, and the rules in `rules.py`, `chart_rules.py` and `images.py`, for overlays and chart.
-2. A rehearsal of the first deployment, and of moving a network from whereabouts.
+2. A rehearsal of the first deployment.
 3. A test of the rules: each must find manifests that are broken on purpose.
 
 Must run as root in its own network and mount namespaces.
@@ -21,7 +21,6 @@ import images
 import rehearsal
 import rules
 import schemas
-import whereabouts
 from binaries import Binaries
 from objects import Objects, parse
 
@@ -35,7 +34,8 @@ def main(root, folder, released, rendered):
     variants = {values: chart.render(values) for values in [*chart_rules.VARIANTS, *chart_rules.JOINED_VARIANTS]}
     facts = types.SimpleNamespace(
         version=cargo["workspace"]["package"]["version"],
-        released=Objects(parse(pathlib.Path(released).read_text())),
+        released_chart=pathlib.Path(released),
+        released=chart.render("", "--no-hooks", source=released),
         packages={m["package"]["name"] for m in members},
         binaries=Binaries(folder, base.kind("Namespace")[0]["metadata"]["name"]))
     dockerfile = (root / "deploy" / "Dockerfile").read_text()
@@ -48,7 +48,7 @@ def main(root, folder, released, rendered):
         wrong += schemas.problems(o for objects in [*overlays.values(), *variants.values()] for o in objects.all)
         missed = []
         if not wrong:
-            wrong += [*rehearsal.problems(base, facts), *whereabouts.problems(facts)]
+            wrong += rehearsal.problems(base, facts)
             missed = [*breakage.prove(base, rules.RULES, facts), *images.prove(dockerfile, base, facts),
                       *chart_rules.prove(variants, facts), *schemas.prove(base)]
     finally:
@@ -60,7 +60,7 @@ def main(root, folder, released, rendered):
     breaks = breakage.count() + len(images.BREAKS) + len(chart_rules.BREAKS)
     print(f"{len(overlays)} overlays and the chart with {len(variants)} sets of values fit our rules and "
           f"Kubernetes {schemas.VERSIONS[0]} to {schemas.VERSIONS[-1]}; {breaks} broken manifests were found; "
-          "a cluster was initialized, and an agent's node got and released an address; a network moved from whereabouts")
+          "a cluster was initialized, and an agent's node got and released an address")
     return 0
 
 

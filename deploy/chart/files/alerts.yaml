@@ -287,7 +287,7 @@ groups:
           summary: Node {{ $labels.node }} holds addresses under an earlier name.
           runbook: docs/operate/alerts-nodes.md#quoratenoderenamed
 
-      # A node that still has another certificate, as before `cluster upgrade`, loses nothing if it cannot enrol.
+      # A node that still uses the shared certificate, or one made by hand, loses nothing if it cannot enrol.
       - alert: QuorateRenewalFailing
         expr: |
           max by (namespace, cluster, node) (

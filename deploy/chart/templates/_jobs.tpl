@@ -112,7 +112,6 @@ template:
           {{- splitList " " .args | toYaml | nindent 10 }}
           {{- end }}
         {{- if and (or $enrolment.enabled .controller) (not .backup) }}
-        # Variables instead of the flags, which earlier images would refuse.
         env:
           {{- if $enrolment.enabled }}
           - { name: QUORATE_HOOK_ENROLMENT, value: {{ .shared | default $enrolment.sharedCertificate }} }

@@ -74,7 +74,6 @@ spec:
             - {{ quote . }}
             {{- end }}
           {{- if not $external }}
-          # A variable instead of the flag, which earlier images would refuse.
           env: [{ name: QUORATE_SETTINGS_NAMESPACE, value: {{ quote $.Values.hooks.markerNamespace }} }]
           {{- end }}
           ports: [{ name: http, containerPort: 7603 }]

@@ -100,7 +100,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.namespace
             # A rolling update deletes a healthy replica even if one with a lower number is down. It then goes on serving
-            # until that one is back. A variable instead of the flag, which the images of 0.1.0 would refuse.
+            # until that one is back.
             - name: QUORATE_STOP_WAIT_S
               value: {{ .Values.server.stopWaitSeconds | quote }}
             - { name: QUORATE_POOL_CONTROLLER, value: {{ quote .Values.clusterName }} }
@@ -186,7 +186,7 @@ spec:
             secretName: quorate-node-ca
             defaultMode: 0440
             {{- if ne .Values.tls.method "certManager" }}
-            # Installations from before 0.3.0 may not have it.
+            # An installation whose nodes share one certificate may not have this Secret.
             optional: true
             {{- end }}
         {{- end }}

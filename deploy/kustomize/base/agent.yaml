@@ -50,7 +50,7 @@ spec:
           type: spc_t
       containers:
         - name: agent
-          image: "quorate-agent:0.4.0"
+          image: "quorate-agent:0.5.0"
           imagePullPolicy: IfNotPresent
           args:
             - run

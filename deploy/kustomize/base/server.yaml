@@ -68,7 +68,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: server
-          image: "quorate-server:0.4.0"
+          image: "quorate-server:0.5.0"
           imagePullPolicy: IfNotPresent
           args:
             - --name=$(POD_NAME)
@@ -95,7 +95,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.namespace
             # A rolling update deletes a healthy replica even if one with a lower number is down. It then goes on serving
-            # until that one is back. A variable instead of the flag, which the images of 0.1.0 would refuse.
+            # until that one is back.
             - name: QUORATE_STOP_WAIT_S
               value: "300"
             - { name: QUORATE_POOL_CONTROLLER, value: "kubernetes" }
@@ -150,7 +150,7 @@ spec:
           secret:
             secretName: quorate-node-ca
             defaultMode: 0440
-            # Installations from before 0.3.0 may not have it.
+            # An installation whose nodes share one certificate may not have this Secret.
             optional: true
   volumeClaimTemplates:
     - metadata:

@@ -49,15 +49,16 @@ finish() {
 not_run=''
 case $* in
   '')
-    set -- install life reinstall backups enrolment controller names healing healing-{empty-dir,one-replica} dra clusters host-network wrong-image-{helm,kustomize}
-    if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption shared-certificate upgrade; else not_run="adoption, shared-certificate and upgrade"; fi
+    set -- install life reinstall backups enrolment controller names healing healing-{empty-dir,one-replica} dra clusters host-network wrong-image-{helm,kustomize} \
+      adoption shared-certificate
+    if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" upgrade; else not_run=upgrade; fi
     ;;
   --quick) set -- install ;;
 esac
 for scenario; do [[ -f $HERE/scenarios/$scenario.sh ]] || usage; done
 [[ -n ${QUORATE_BIN_DIR-} ]] || usage
 released=''
-[[ ! $* =~ adoption|shared-certificate|upgrade ]] || released=$("$ROOT/scripts/released.sh")
+[[ " $* " != *" upgrade "* ]] || released=$("$ROOT/scripts/released.sh")
 
 # Not in TMPDIR, which may be below a folder that the nodes replace with their own.
 WORK=$(mktemp -d /tmp/quorate-kubernetes.XXXXXX)
@@ -82,4 +83,4 @@ for scenario; do
   rm -rf "$CLUSTER"
   echo "ok: $scenario, $((EPOCHSECONDS - started)) s"
 done
-[[ -z $not_run ]] || echo "NOT RUN: $not_run, which need the released binaries."
+[[ -z $not_run ]] || echo "NOT RUN: $not_run, which needs the binaries of the last release."
