@@ -116,7 +116,7 @@ impl Group {
         self.in_old_order -= u32::from(pool.keeps_old_order);
     }
 
-    /// Whether its pools are tried in the order of cluster version 3.
+    /// Whether its pools are tried in the old order.
     pub(crate) fn keeps_old_order(&self) -> bool {
         self.in_old_order > 0
     }

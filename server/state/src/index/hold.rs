@@ -9,7 +9,7 @@ use crate::index::pools::PoolEntry;
 use crate::index::state::State;
 use crate::model::number::{Family, Span, number};
 use crate::model::record::{Allocation, Cooling, Handover, Reservation, Waiter};
-use crate::model::version::Rule;
+use crate::model::replay::Old;
 
 impl State {
     /// What has an address, whichever pool offers it: an owner, a cool-down, a reservation or a router.
@@ -33,7 +33,7 @@ impl State {
     /// `CLUSTER/NAMESPACE/NAME` for which a cooling address waits.
     pub fn waits_for<'a>(&self, cooling: &'a Cooling) -> Option<&'a str> {
         match &cooling.waiter {
-            Waiter::Identity(identity) if self.follows(Rule::Identities) => Some(identity),
+            Waiter::Identity(identity) if !self.replays(Old::NoIdentities) => Some(identity),
             _ => None,
         }
     }
@@ -79,7 +79,7 @@ pub enum Hold {
     },
     /// It is in a reservation, and has no conflict.
     Reserved(Arc<Reservation>),
-    /// A recovery below cluster version 4 has reserved it, because a container uses it without owning it.
+    /// A recovery of an early release has reserved it, because a container uses it without owning it.
     Conflict(Arc<Reservation>),
     /// It is a gateway or next hop.
     Router,

@@ -13,13 +13,11 @@ use crate::index::packed::Packed;
 use crate::index::space::Space;
 use crate::index::state::State;
 use crate::index::stored::{Record, Write};
-use crate::index::vm::Vm;
 use crate::index::{digest, network_ends, packed};
 use crate::model::number::{Family, number};
 use crate::model::range::{Bounds, usable_span};
 use crate::model::record::{Key, Pool, Reservation};
 use crate::model::types::{AddressKey, PoolKey};
-use crate::model::version::Rule;
 
 impl State {
     /// Builds the state from its records, in any order.
@@ -230,14 +228,10 @@ impl Loading {
         }
         let count = |given: &Given| u64::try_from(given.owners.len()).unwrap_or(u64::MAX);
         let given = by_pool.iter().map(|(pool, given)| (pool.clone(), count(given))).collect();
-        let version = others.iter().find_map(|(_, record)| match record {
-            Record::Cluster(cluster) => Some(cluster.version),
-            _ => None,
-        });
         // In parallel, since a replica's start waits for both.
         let (allocations, spaces) = thread::scope(|scope| {
             let allocations = scope.spawn(|| Allocations::new(allocations, given));
-            let spaces = spaces(by_pool, version.unwrap_or(0));
+            let spaces = spaces(by_pool);
             (allocations.join(), spaces)
         });
         let allocations = allocations.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -254,10 +248,7 @@ impl Loading {
 }
 
 /// Spaces with only these addresses and their owners.
-fn spaces(
-    by_pool: BTreeMap<PoolKey, Given>,
-    version: u32,
-) -> Result<BTreeMap<String, Space>, Corrupt> {
+fn spaces(by_pool: BTreeMap<PoolKey, Given>) -> Result<BTreeMap<String, Space>, Corrupt> {
     let mut by_space: BTreeMap<String, Given> = BTreeMap::new();
     for (pool, given) in by_pool {
         by_space.entry(pool.space).or_default().append(given);
@@ -266,8 +257,7 @@ fn spaces(
     for (name, Given { owners: mut addresses, routers, networks }) in by_space {
         addresses.sort_unstable_by_key(|(address, _)| *address);
         let mut same_address = addresses.chunk_by(|one, next| one.0 == next.0);
-        if let Some(twice) =
-            same_address.find(|owners| owners.len() > 1 && !may_share(owners, version))
+        if let Some(twice) = same_address.find(|owners| owners.len() > 1 && !are_different(owners))
         {
             return Err(Corrupt::TwoOwners { space: name, address: twice[0].0 });
         }
@@ -295,14 +285,10 @@ fn spaces(
     Ok(spaces)
 }
 
-/// Whether these are different attachments. Below version 4, this cluster must also have given the address to at most
-/// one of them, or to launcher pods of one virtual machine.
-fn may_share(owners: &[(IpAddr, Packed)], version: u32) -> bool {
-    let given = owners.iter().filter(|(_, owner)| !owner.is_foreign());
-    let vms: Vec<_> = given.map(|(_, owner)| Vm::of_packed(owner)).collect();
+/// Whether these are different attachments.
+fn are_different(owners: &[(IpAddr, Packed)]) -> bool {
     let attachments: BTreeSet<_> = owners.iter().map(|(_, owner)| owner.key()).collect();
-    let is_one_vm = vms.windows(2).all(|pair| pair[0].is_some() && pair[0] == pair[1]);
-    (is_one_vm || version >= Rule::RecordsReports.since()) && attachments.len() == owners.len()
+    attachments.len() == owners.len()
 }
 
 fn key_of(allocation: &Packed) -> Key {

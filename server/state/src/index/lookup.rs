@@ -18,8 +18,8 @@ use crate::model::command::ReservationSpec;
 use crate::model::number::{Family, Span, number};
 use crate::model::placement::Labels;
 use crate::model::record::{Allocation, AskedRange, Handover, Node, Pool, Reservation};
+use crate::model::replay::Old;
 use crate::model::types::{AddressKey, AttachmentKey, NodeKey, PoolKey};
-use crate::model::version::Rule;
 
 /// Most owners of a range among which a pod of its network is searched.
 const LOOKED_AT: usize = 1_000;
@@ -206,8 +206,8 @@ impl State {
         let is_next_hop = || index.next_hops.contains_key(&number);
         let is_in_use = || index.routers.contains_key(&number) && !index.may_be_router_pod(number);
         index.gateways.contains_key(&number)
-            || self.follows(Rule::KeepsNextHops) && is_next_hop()
-            || self.follows(Rule::KeepsRouters) && is_in_use()
+            || !self.replays(Old::AssignsNextHops) && is_next_hop()
+            || !self.replays(Old::AssignsRouters) && is_in_use()
     }
 
     /// The gateways and next hops in a span that must not be handed out. The span must not be empty.

@@ -14,7 +14,7 @@ use crate::index::pools::PoolEntry;
 use crate::index::space::FamilyIndex;
 use crate::index::state::State;
 use crate::model::number::Span;
-use crate::model::version::Rule;
+use crate::model::replay::Old;
 
 /// The ends of an address's network. A link of one or two addresses has none.
 pub(crate) fn of(address: IpNet) -> impl Iterator<Item = IpAddr> {
@@ -30,7 +30,7 @@ impl State {
     /// Whether a number is an end of a pod's network inside `cidr`. The ends of `cidr` itself depend on `whole_prefix`.
     pub(crate) fn is_inner_end(&self, index: &FamilyIndex, cidr: IpNet, number: u128) -> bool {
         planted!(GivesNetworkEnds => return false);
-        if !self.follows(Rule::KeepsNetworkEnds) || !index.network_ends.contains_key(&number) {
+        if self.replays(Old::AssignsNetworkEnds) || !index.network_ends.contains_key(&number) {
             return false;
         }
         let Span { first, last, .. } = Span::of_net(cidr);

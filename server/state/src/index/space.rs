@@ -184,7 +184,7 @@ pub(crate) struct FamilyIndex {
     /// Gateways that must not be handed out, with the number of pools that have them.
     pub(crate) gateways: BTreeMap<u128, u32>,
     /// Next hops of the pools' routes, with the number of pools that have them. Whether they may be
-    /// handed out depends on the cluster's version; see [`State::keeps_out`](crate::State).
+    /// handed out depends on the pools; see [`State::keeps_out`](crate::State).
     pub(crate) next_hops: BTreeMap<u128, u32>,
     /// Gateways and next hops of allocations, with the number of their uses.
     pub(crate) routers: BTreeMap<u128, u32>,

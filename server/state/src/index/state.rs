@@ -13,8 +13,8 @@ use crate::model::access::{Enrolment, Registration, Revocation};
 use crate::model::number::Family;
 use crate::model::placement::Labels;
 use crate::model::record::{Cluster, Node};
+use crate::model::replay::Old;
 use crate::model::types::{AddressKey, ClusterTime, NodeKey, PoolKey};
-use crate::model::version::Rule;
 
 /// The replicated state: all decisions of the cluster.
 ///
@@ -67,9 +67,9 @@ impl State {
         self.spaces.get(space).map(|space| space.family_index(family))
     }
 
-    /// Whether the cluster's version includes the rule.
-    pub fn follows(&self, rule: Rule) -> bool {
-        self.cluster.version >= rule.since()
+    /// Whether the state is at a version that still made this decision. That happens only in the replay of an old log.
+    pub(crate) fn replays(&self, old: Old) -> bool {
+        self.cluster.version < old.ended_in()
     }
 }
 

@@ -3,7 +3,6 @@
 use quorate_bugs::planted;
 use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin};
 
-use crate::index::packed::Packed;
 use crate::model::types::{AttachmentKey, Pod};
 
 /// The identity of a pod, if it is expected to return. A pod without a namespace has none.
@@ -30,12 +29,6 @@ impl Vm {
             namespace: pod.namespace.clone(),
             name: identity.name.to_owned(),
         })
-    }
-
-    /// The same for a packed allocation. Those of other pods are not unpacked.
-    pub(crate) fn of_packed(packed: &Packed) -> Option<Vm> {
-        let launcher = packed.unpack_launcher()?;
-        Vm::of(&launcher.attachment, &launcher.pod)
     }
 
     /// `CLUSTER/NAMESPACE/NAME`, for which its addresses wait.

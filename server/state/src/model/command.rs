@@ -366,8 +366,6 @@ pub struct ReportedAttachment {
     pub running: bool,
     /// Another plugin gave the addresses.
     pub imported: bool,
-    /// The cluster version at which its node last saw the cluster have it; 0 if that is not known.
-    pub cluster_version: u32,
     /// Its addresses.
     pub addresses: Vec<ReportedAddress>,
     /// The addresses that it keeps for a guest.

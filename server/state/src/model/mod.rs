@@ -9,5 +9,6 @@ pub mod placement;
 pub mod plan;
 pub mod range;
 pub mod record;
+pub(crate) mod replay;
 pub mod types;
-pub mod version;
+pub(crate) mod version;

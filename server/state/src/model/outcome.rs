@@ -31,7 +31,7 @@ pub enum Done {
         allocation: Arc<Allocation>,
         /// False if the attachment had these addresses already.
         fresh: bool,
-        /// One for each address of its interface. Empty below cluster version 4.
+        /// One for each address of its interface.
         sources: Vec<AddressSource>,
     },
     /// The release is committed. The attachment no longer has these addresses.
@@ -309,7 +309,7 @@ pub enum Refusal {
          `quoratectl recover`"
     )]
     Closed,
-    /// The recovery that a command names has ended, is another one by now, or began below cluster version 4.
+    /// The recovery that a command names has ended, is another one by now, or does not know how old its data is.
     #[error(
         "the cluster is not in that recovery, or cannot load other data in it: run `quoratectl recover` again"
     )]

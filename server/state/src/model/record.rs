@@ -67,10 +67,10 @@ pub struct Cluster {
     /// When a pool or handover was last added or widened during a recovery. A report that began
     /// earlier may lack foreign addresses in it.
     pub widened: Option<Revision>,
-    /// When the last finished recovery began, from cluster version 4 on. An allocation that has not changed since may have
+    /// When the last finished recovery began. An allocation that has not changed since may have
     /// ended in the time that the cluster has lost.
     pub last_loss: Option<Revision>,
-    /// During a recovery that began at cluster version 4 or later: how old the state was when it began.
+    /// During a recovery: how old the state was when it began. `None` if it began in a replayed log.
     pub basis: Option<Arc<Basis>>,
     /// The recovery has been given up for newer data, from which another cluster is formed. This one decides nothing more.
     pub is_closed: bool,
@@ -111,7 +111,7 @@ pub struct Pool {
     pub updated: Revision,
     /// Created by the cluster: for an inline range, or as a subnet that no operator has declared.
     pub inline: bool,
-    /// Wall clock of the last change, in milliseconds since 1970; 0 below cluster version 2.
+    /// Wall clock of the last change, in milliseconds since 1970; 0 if unknown.
     pub changed_wall_ms: u64,
     /// The operator who made that change; empty if unknown.
     pub changed_by: String,
@@ -124,7 +124,7 @@ pub struct Pool {
     pub upper_halves: Vec<IpAddr>,
     /// Set if a report has created it in place of a pool that the cluster lacks: the name of that pool, or empty if it is unknown.
     pub stands_for: Option<String>,
-    /// Its group keeps the order of cluster version 3, because the upgrade would have changed that.
+    /// Its group keeps the old order, because the raise of its data would have changed that.
     pub keeps_old_order: bool,
 }
 
@@ -252,7 +252,7 @@ pub struct Fence {
     /// Highest stamp that ended the attachment. Lower than `stamp` if an abort only undid an ADD,
     /// and the attachment kept what it had before.
     pub ended: Stamp,
-    /// That end was an operator's release, so the container may still run. Set from cluster version 4 on.
+    /// That end was an operator's release, so the container may still run.
     pub is_forced: bool,
     /// When the fence is merged into the node's floor.
     pub until: ClusterTime,
@@ -293,13 +293,11 @@ pub struct Node {
     pub checked: Option<Revision>,
     /// Set if the last report had foreign addresses: the revision at which it began.
     pub opened: Option<Revision>,
-    /// When an operator last skipped the node's report, from cluster version 3 on. From version 4 on, its next
-    /// complete report or its retirement clears this.
+    /// When an operator last skipped the node's report. Its next complete report or its retirement clears this.
     pub skipped: Option<Revision>,
-    /// A machine was retired, and has not reported since. Set from cluster version 4 on.
+    /// A machine was retired, and has not reported since.
     pub awaits_retired: bool,
-    /// When a machine was last retired, or a boot was followed by another. A report that began earlier is out of date. If that was
-    /// below cluster version 4, this is the revision of the upgrade.
+    /// When a machine was last retired, or a boot was followed by another. A report that began earlier is out of date.
     pub reports_from: Option<Revision>,
     /// It had addresses that this state lacks, because that comes from a settings backup. Its next complete report or its
     /// retirement clears this.

@@ -11,6 +11,7 @@ use crate::index::state::State;
 use crate::index::vm::Vm;
 use crate::model::record::{Allocation, Origin};
 use crate::model::types::{AddressKey, AttachmentKey, Kept, Pod};
+use crate::rules::recovery::certainty::Certainty;
 
 /// Most users that are returned for one address.
 const MAX_USERS: usize = 8;
@@ -49,7 +50,7 @@ impl State {
 impl AddressUser {
     fn of(state: &State, owner: &Allocation) -> AddressUser {
         AddressUser {
-            is_only_in_backup: state.is_only_in_backup(owner),
+            is_only_in_backup: state.certainty(owner) <= Certainty::InBackup,
             attachment: owner.attachment.clone(),
             pod: owner.pod.clone(),
             origin: owner.origin,

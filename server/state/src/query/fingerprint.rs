@@ -28,7 +28,6 @@ impl State {
         let is_held = |record: &ReportedAttachment| {
             let Some(own) = self.allocations.get(&record.attachment) else { return false };
             own.attachment.node == report.node
-                && record.cluster_version <= self.cluster.version
                 && record
                     .addresses
                     .iter()
@@ -65,7 +64,7 @@ impl State {
         records.into_iter().flat_map(differs).collect()
     }
 
-    /// An operator's release does not count. Below version 4 it is known by its stamp, which is that of the ADD.
+    /// An operator's release does not count.
     fn ended_after(&self, record: &ReportedAttachment) -> Option<u64> {
         let node = self.nodes.get(&record.attachment.node)?;
         let ended = self.fences.get(&record.attachment).filter(|fence| !fence.is_forced)?.ended;

@@ -1,15 +1,12 @@
 //! Checks for tests: recomputes every index and counter of the state from its records.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use crate::index::load::Corrupt;
-use crate::index::space::kept_out;
 use crate::index::state::State;
 use crate::model::command::PoolSpec;
-use crate::model::number::{Family, Span, number};
+use crate::model::number::{Family, Span};
 use crate::model::types::ClusterTime;
-use crate::model::version::Rule;
 
 /// An invariant that is violated: a bug in this crate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,14 +24,6 @@ pub enum Broken {
         space: String,
         /// `v4` or `v6`.
         family: &'static str,
-    },
-    /// A gateway that must not be handed out has an owner.
-    #[error("gateway {address} of space {space} has an owner")]
-    OwnedGateway {
-        /// Address space.
-        space: String,
-        /// The gateway.
-        address: IpAddr,
     },
     /// The counters of a pool are wrong.
     #[error("the counters of pool {0} are wrong")]
@@ -56,10 +45,6 @@ impl State {
         self.check_rebuilt()?;
         self.check_taken()?;
         self.check_counters()?;
-        // A report records even a pod that has the address of a gateway.
-        if !self.follows(Rule::RecordsReports) {
-            self.check_gateways()?;
-        }
         self.check_limited()?;
         let now = self.cluster.clock;
         let cooling_ends = self.cooling_ends.first().map(|(until, _)| *until);
@@ -183,18 +168,6 @@ impl State {
                 if is_sibling && theirs.cidr == *cidr || entry.parts().iter().any(meets) {
                     return broken("overlaps another limited pool");
                 }
-            }
-        }
-        Ok(())
-    }
-
-    fn check_gateways(&self) -> Result<(), Broken> {
-        for entry in self.pools.ordered().values() {
-            let space = &entry.pool.spec.key.space;
-            let Some(address) = kept_out(&entry.pool) else { continue };
-            let index = self.family_index(space, Family::of(address));
-            if index.is_some_and(|index| index.owners.get(number(address)).is_some()) {
-                return Err(Broken::OwnedGateway { space: space.clone(), address });
             }
         }
         Ok(())
@@ -356,15 +329,6 @@ mod tests {
 
     #[test]
     fn damage_is_refused() {
-        let two = load(|records| {
-            let taken = allocation(&find(records, "\"a\"").1).addresses;
-            change(&mut find(records, "\"c\"").1, |allocation| allocation.addresses = taken);
-            // From version 4 on, a report can add a second owner.
-            if let Record::Cluster(cluster) = &mut find(records, "Cluster").1 {
-                cluster.version = 3;
-            }
-        });
-        assert!(matches!(two, Err(Corrupt::TwoOwners { .. })));
         let twice = load(|records| {
             change(&mut find(records, "\"a\"").1, |allocation| {
                 allocation.addresses.push(allocation.addresses[0].clone());
@@ -373,7 +337,7 @@ mod tests {
         assert!(matches!(twice, Err(Corrupt::TwoOwners { .. })));
         let no_pool = load(|records| records.retain(|(key, _)| !matches!(key, Key::Pool(_))));
         assert!(matches!(no_pool, Err(Corrupt::Dangling(_))));
-        let kind = load(|records| find(records, "Node(").1 = Record::Cursor(IpAddr::from([0; 4])));
+        let kind = load(|records| find(records, "Node(").1 = Record::Cursor([0; 4].into()));
         assert!(matches!(kind, Err(Corrupt::WrongKind(_))));
         let sandboxes = load(|records| {
             change(&mut find(records, "\"c\"").1, |allocation| allocation.pod.uid = "a".into());

@@ -7,8 +7,8 @@ use crate::index::stored::{Changes, Record, Write};
 use crate::model::command::{At, Command};
 use crate::model::outcome::{Done, Outcome, Refusal};
 use crate::model::record::Key;
+use crate::model::replay::Old;
 use crate::model::types::{ClusterTime, Revision};
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 
 impl Apply<'_> {
@@ -68,10 +68,10 @@ impl Apply<'_> {
             Command::DeleteReservation { space, first, last } => {
                 self.delete_reservation(space, *first, *last)
             }
-            Command::Report(report) if self.state.follows(Rule::RecordsReports) => {
-                Ok(self.report(report))
+            Command::Report(report) if self.state.replays(Old::ReportsOnlyInRecovery) => {
+                self.old_report(report)
             }
-            Command::Report(report) => self.old_report(report),
+            Command::Report(report) => Ok(self.report(report)),
             Command::BeginRecovery { of, incarnation } => {
                 Ok(self.begin_recovery(of, incarnation, previous))
             }
@@ -87,31 +87,10 @@ impl Apply<'_> {
         }
     }
 
-    /// Also brings the records up to the rules that begin with the new version.
     fn raise_version(&mut self, version: u32) -> Done {
         let before = self.state.cluster.version;
         self.state.cluster.version = before.max(version);
-        let begins = |rule: Rule| before < rule.since() && rule.since() <= version;
-        if begins(Rule::WatchesForeign) {
-            // Earlier reports lack the foreign and the kept addresses.
-            self.ask_all_again();
-        }
-        if begins(Rule::DoubtsSkippedNodes) {
-            self.mark_skipped_nodes();
-        }
-        if begins(Rule::KeepsGuestAddresses) {
-            self.keep_cooling_addresses();
-        }
-        if begins(Rule::RanksCooling) {
-            self.rank_cooling_addresses();
-        }
-        if begins(Rule::RecordsReports) {
-            self.clear_old_skips();
-            self.outdate_reports_in_flight();
-        }
-        if begins(Rule::PrefersSpecificPools) {
-            self.keep_old_orders();
-        }
+        self.convert_old_records(before);
         Done::Version(self.state.cluster.version)
     }
 
@@ -130,7 +109,7 @@ impl Apply<'_> {
         cluster.incarnation = incarnation.to_owned();
         cluster.version = version;
         cluster.recovering = recovering.then_some(self.at.revision);
-        cluster.basis = (recovering && version >= Rule::KnowsBasis.since()).then(Arc::default);
+        cluster.basis = (recovering && version >= Old::NoBasis.ended_in()).then(Arc::default);
         Ok(Done::Initialized)
     }
 

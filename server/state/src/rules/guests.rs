@@ -18,10 +18,10 @@ use crate::index::vm::{Vm, is_same_interface};
 use crate::model::command::Allocate;
 use crate::model::outcome::EventKind;
 use crate::model::record::{Allocation, Assigned};
+use crate::model::replay::Old;
 use crate::model::types::{AttachmentKey, Dns, Kept, Pod, PoolKey};
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
-use crate::rules::recovery::adds as recovery;
+use crate::rules::recovery::certainty::Certainty;
 
 /// Most allocations of one virtual machine that count: the newest ones.
 pub(crate) const MAX_LAUNCHERS: usize = 64;
@@ -39,10 +39,10 @@ impl State {
     /// Whether launcher pods keep the addresses of the earlier ones.
     pub(crate) fn keeps_guest_addresses(&self) -> bool {
         planted!(DropsGuestAddress => return false);
-        self.follows(Rule::KeepsGuestAddresses)
+        !self.replays(Old::DropsGuestAddresses)
     }
 
-    /// Empty for other pods than launcher pods, and below cluster version 3.
+    /// Empty for other pods than launcher pods.
     pub(crate) fn launchers_around(&self, attachment: &AttachmentKey, pod: &Pod) -> Launchers {
         let mut found = Launchers::default();
         if !self.keeps_guest_addresses() {
@@ -70,7 +70,8 @@ impl State {
         let mut given = owners.filter(|owner| !owner.is_foreign());
         given.all(|owner| {
             self.is_same_vm(&heir.attachment, &heir.pod, &owner)
-                || self.follows(Rule::RecordsReports) && self.is_only_in_backup(&owner)
+                || !self.replays(Old::ReportsOnlyInRecovery)
+                    && self.certainty(&owner) <= Certainty::InBackup
         })
     }
 
@@ -78,14 +79,19 @@ impl State {
     /// beside an unrelated owner.
     fn is_in_use_by(&self, launcher: &Allocation, held: &Assigned) -> bool {
         let used = launcher.addresses.iter().filter(|it| it.kept != Some(Kept::Spare));
-        self.follows(Rule::RecordsReports) && !self.is_only_in_backup(launcher) && has(used, held)
+        !self.replays(Old::ReportsOnlyInRecovery)
+            && self.certainty(launcher) > Certainty::InBackup
+            && has(used, held)
     }
 
     /// Whether an address that may be from an earlier start passes to these launcher pods as spare: another
     /// pod has it too, or another plugin may give it to any pod. That must not look like a duplicate.
     pub(crate) fn must_be_spare(&self, heirs: &[Arc<Allocation>], held: &Assigned) -> bool {
         let mut owners = self.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
-        heirs.iter().filter(|heir| self.counts_as_running(heir)).all(|heir| heir.is_foreign())
+        heirs
+            .iter()
+            .filter(|heir| self.certainty(heir) > Certainty::Awaited)
+            .all(|heir| heir.is_foreign())
             || heirs.first().is_some_and(|heir| {
                 owners.any(|owner| !self.is_same_vm(&heir.attachment, &heir.pod, &owner))
             })
@@ -177,7 +183,8 @@ impl Apply<'_> {
     /// Adds the addresses of the other launcher pods to a new allocation.
     pub(crate) fn add_kept_addresses(&self, new: &mut Allocation, request: &Allocate) {
         let mut launchers = self.state.launchers_around(&new.attachment, &new.pod);
-        launchers.others.retain(|other| recovery::may_keep_from(self.state, other));
+        // Until its node has reported, the addresses of a launcher pod may belong to other pods by now.
+        launchers.others.retain(|other| self.state.certainty(other) > Certainty::Awaited);
         // Limits do not count: the guest takes its address along to another rack.
         let is_near = |held: &Assigned| self.state.is_asked_for(request, held);
         for held in launchers.to_keep(&new.attachment, is_near) {
@@ -210,7 +217,7 @@ impl Apply<'_> {
         }
         drop(owners);
         let mut held = as_kept(ended, held);
-        if recovery::may_lack_pods(state) && state.must_be_spare(&heirs, &held) {
+        if state.is_recovering() && state.must_be_spare(&heirs, &held) {
             held.kept = Some(Kept::Spare);
         }
         self.keep(heirs, held)
@@ -233,21 +240,11 @@ impl Apply<'_> {
         true
     }
 
-    /// Gives the addresses that wait for virtual machines to the launcher pods that run. They began
-    /// to wait below cluster version 3. In a recovery they may still turn out to be those of other pods.
-    pub(crate) fn keep_cooling_addresses(&mut self) {
-        if recovery::may_lack_pods(self.state) {
-            return;
-        }
-        let vms: Vec<_> = self.state.allocations.vms().cloned().collect();
-        vms.iter().for_each(|vm| self.keep_cooling_addresses_of(vm));
-    }
-
     /// The same for a pod with addresses of another plugin. It may be the target of a migration
     /// whose source has ended before this one was found.
     pub(crate) fn keep_for_found(&mut self, attachment: &AttachmentKey, pod: &Pod) {
         if let Some(vm) = self.state.vm(attachment, pod)
-            && !recovery::may_lack_pods(self.state)
+            && !self.state.is_recovering()
         {
             self.keep_cooling_addresses_of(&vm);
         }

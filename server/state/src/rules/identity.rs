@@ -3,27 +3,20 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin, is_cut};
+use quorate_proto::identity::{Identity, Origin, is_cut};
 
 use crate::index::packed::Packed;
 use crate::index::state::State;
 use crate::index::vm::{Vm, is_same_interface, returning};
 use crate::model::record::{Allocation, Rank, Waiter};
+use crate::model::replay::Old;
 use crate::model::types::{AttachmentKey, Pod};
-use crate::model::version::Rule;
-
-/// The rank of an address that waits for `CLUSTER/NAMESPACE/NAME`, if nothing else is known.
-pub(crate) fn rank_by_name(identity: &str) -> Rank {
-    let name = identity.rsplit('/').next().unwrap_or_default();
-    let is_numbered = Identity::of(name, None).origin == Origin::Numbered;
-    if is_numbered && !name.starts_with(LAUNCHER_PREFIX) { Rank::Unproven } else { Rank::Named }
-}
 
 impl State {
-    /// The identity of a pod, if it is expected to return and the cluster's version knows its kind.
+    /// The identity of a pod, if it is expected to return.
     fn identity<'a>(&self, pod: &'a Pod) -> Option<Identity<'a>> {
-        let rule = if is_cut(&pod.name) { Rule::NamesLongVms } else { Rule::Identities };
-        returning(pod).filter(|_| self.follows(rule))
+        let old = if is_cut(&pod.name) { Old::NoLongVmNames } else { Old::NoIdentities };
+        returning(pod).filter(|_| !self.replays(old))
     }
 
     /// The virtual machine of a launcher pod.
@@ -38,7 +31,7 @@ impl State {
 
     /// The rank of an allocation's own addresses once they are released.
     pub(crate) fn rank(&self, owner: &Allocation) -> Rank {
-        let identity = self.identity(&owner.pod).filter(|_| self.follows(Rule::RanksCooling));
+        let identity = self.identity(&owner.pod).filter(|_| !self.replays(Old::NoRanks));
         match identity.map(|identity| identity.origin) {
             Some(Origin::Numbered) if owner.has_returned => Rank::Returned,
             Some(Origin::Numbered) | None => Rank::Unproven,
@@ -55,21 +48,21 @@ impl State {
     /// The uid under which a pod finds its cooling addresses. One that would be [stored](Waiter::stored) like an
     /// identity counts as none.
     pub(crate) fn usable_uid<'a>(&self, pod: &'a Pod) -> &'a str {
-        let is_unusable = self.follows(Rule::Identities) && Waiter::reads_as_identity(&pod.uid);
+        let is_unusable = !self.replays(Old::NoIdentities) && Waiter::reads_as_identity(&pod.uid);
         if is_unusable { "" } else { &pod.uid }
     }
 
     /// The identities of the reservations that fit a pod: its name and its identity, each with and
     /// without its cluster.
     pub(crate) fn reservation_names(&self, attachment: &AttachmentKey, pod: &Pod) -> Vec<String> {
-        let is_upgraded = self.follows(Rule::Identities);
+        let has_identities = !self.replays(Old::NoIdentities);
         let identity = self.identity(pod).map(|identity| identity.name);
         let identity = identity.filter(|name| *name != pod.name);
         let own = (!pod.namespace.is_empty() && !pod.name.is_empty()).then_some(pod.name.as_str());
         let mut names = Vec::new();
         for name in own.into_iter().chain(identity) {
             names.push(format!("{}/{name}", pod.namespace));
-            if is_upgraded {
+            if has_identities {
                 names.push(format!("{}/{}/{name}", attachment.node.cluster, pod.namespace));
             }
         }
@@ -94,7 +87,7 @@ impl State {
         pod: &Pod,
     ) -> impl Iterator<Item = Arc<Allocation>> + use<'_> {
         let all = self.vm(attachment, pod).into_iter().flat_map(|vm| self.allocations.of_vm(&vm));
-        // An index knows no cluster version, and may hold pods that are not launcher pods yet.
+        // In a replay, the index may hold pods that do not count as launcher pods yet.
         all.map(Packed::unpack).filter(|launcher| self.identity(&launcher.pod).is_some())
     }
 
@@ -110,7 +103,7 @@ impl State {
             let (space, address) = (&one.pool.space, one.address.addr());
             // A report can add an owner of any kind.
             let is_launcher = |owner: &&Packed| {
-                !self.follows(Rule::RecordsReports)
+                self.replays(Old::ReportsOnlyInRecovery)
                     || self.is_same_vm(&held.attachment, &held.pod, &owner.unpack())
             };
             let given = self.owners_of(space, address).filter(|owner| !owner.is_foreign());
@@ -120,8 +113,7 @@ impl State {
         (!self.is_same_vm(attachment, pod, held)).then(|| shared.address.addr())
     }
 
-    /// Whether this pod and the owner of an allocation are launcher pods of one virtual machine. Below
-    /// cluster version 3, network and interface must be the same too.
+    /// Whether this pod and the owner of an allocation are launcher pods of one virtual machine.
     pub(crate) fn is_same_vm(
         &self,
         attachment: &AttachmentKey,
@@ -131,7 +123,7 @@ impl State {
         let vm = self.vm(attachment, pod);
         vm.is_some()
             && vm == self.vm(&other.attachment, &other.pod)
-            && (self.follows(Rule::KeepsGuestAddresses)
+            && (!self.replays(Old::DropsGuestAddresses)
                 || is_same_interface(attachment, &other.attachment))
     }
 }

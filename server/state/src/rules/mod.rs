@@ -9,6 +9,7 @@
 //! - `access`: the certificates of nodes, and revocations.
 //! - `recovery`: what nodes report, and a cluster that has lost allocations which they still know.
 //! - `reported`: the pool of an address that an import or a report records.
+//! - `replay`: only for logs and backups of cluster versions 1 to 3.
 
 mod access;
 pub(crate) mod allocate;
@@ -23,6 +24,7 @@ mod pools;
 mod probes;
 pub(crate) mod recovery;
 pub(crate) mod release;
+mod replay;
 mod reported;
 mod subnets;
 #[cfg(test)]

@@ -14,7 +14,6 @@ use crate::model::number::{Family, Span, number};
 use crate::model::outcome::AddressSource;
 use crate::model::record::{Allocation, Reservation, Responder};
 use crate::model::types::{AddressKey, Pod};
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::Pick;
 use crate::rules::apply::Apply;
 use crate::rules::release::cooling::FORCED_REUSE_AFTER_MS;
@@ -49,9 +48,6 @@ impl State {
         allocation: &Allocation,
         mut picked: Vec<AddressSource>,
     ) -> Vec<AddressSource> {
-        if !self.follows(Rule::KeepsBackAnswered) {
-            return Vec::new();
-        }
         picked.resize(allocation.own().count(), AddressSource::Own);
         if self.has_other_launcher(&allocation.attachment, &allocation.pod) {
             picked.fill(AddressSource::Migration);
@@ -97,9 +93,7 @@ impl Apply<'_> {
         planted!(IgnoresProbeAnswer => return);
         let (space, address) = (&answer.space, answer.address);
         let Some(held) = aborted.own().find(|held| held.is(space, address)) else { return };
-        if !self.state.follows(Rule::KeepsBackAnswered)
-            || self.state.owners_of(space, address).next().is_some()
-        {
+        if self.state.owners_of(space, address).next().is_some() {
             return;
         }
         let key = AddressKey { space: space.clone(), address };

@@ -19,6 +19,7 @@ use crate::model::placement::Placement;
 use crate::model::record::{Allocation, Pool};
 use crate::model::types::{NodeKey, PoolKey};
 use crate::rules::apply::Apply;
+use crate::rules::recovery::certainty::Certainty;
 
 impl Apply<'_> {
     /// Takes the subnets that were not declared from a retired node.
@@ -146,7 +147,8 @@ impl State {
     fn users_by_right(&self, parent: Division<'_>, pool: &Pool) -> Vec<NodeKey> {
         let PoolSpec { key, cidr, placement, .. } = &pool.spec;
         let is_user = |owner: &Allocation| {
-            self.counts_as_running(owner) && owner.own().any(|held| held.address.trunc() == *cidr)
+            self.certainty(owner) > Certainty::Awaited
+                && owner.own().any(|held| held.address.trunc() == *cidr)
         };
         let mut users = Vec::from_iter(self.nodes_in(&key.space, *cidr, is_user));
         // If the backup's node and another use it, that one got it later: the pods of a skipped node
@@ -198,7 +200,9 @@ impl State {
         net: IpNet,
         is_wanted: impl Fn(&NodeKey) -> bool,
     ) -> BTreeSet<IpAddr> {
-        let counts = |it: &Allocation| is_wanted(&it.attachment.node) && self.counts_as_running(it);
+        let counts = |it: &Allocation| {
+            is_wanted(&it.attachment.node) && self.certainty(it) > Certainty::Awaited
+        };
         let mut gateways = BTreeSet::new();
         for owner in self.owners_in(space, net).filter(|owner| counts(owner)) {
             let inside = owner.own().filter(|held| held.address.trunc() == net);

@@ -83,7 +83,7 @@ fn agree(steps: &[Step]) {
 
 /// Checks that state and model report the same slots as full.
 fn same_room(state: &State, model: &Model, ask: &Allocate, at: At) {
-    // Plugins of earlier releases name no node.
+    // A request need not name a node.
     let node = (!at.revision.index.is_multiple_of(4)).then_some(&ask.attachment.node);
     let reported = state.full(node, &ask.space, &ask.slots, at.clock).into_iter();
     let reported = Vec::from_iter(reported.map(|full| (full.slot, full.pools)));
@@ -109,7 +109,6 @@ fn fingerprints_hide_nothing(steps: &[Step]) {
             let record = ReportedAttachment {
                 attachment: allocation.attachment.clone(),
                 addresses: allocation.own().map(reported).collect(),
-                cluster_version: state.cluster().version,
                 ..ReportedAttachment::default()
             };
             let report = NodeReport {

@@ -14,8 +14,8 @@ use crate::model::number::Span;
 use crate::model::outcome::{Refusal, Unfit};
 use crate::model::placement::{Asker, Misfit, Placement};
 use crate::model::record::{Allocation, Assigned, Pool};
+use crate::model::replay::Old;
 use crate::model::types::{ClusterTime, NodeKey, PoolKey, Route};
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::{Choice, asked, inline};
 use crate::rules::allocate::order::Precedence;
 
@@ -132,7 +132,7 @@ impl State {
                 || self.pool_of_choice(request.space_of(slot), choice).is_some()
         };
         let skips = slot.choices.len() > 1
-            && self.follows(Rule::SkipsMissingPools)
+            && !self.replays(Old::RefusesMissingPools)
             && slot.choices.iter().any(is_present);
         slot.choices.iter().filter(move |choice| !skips || is_present(choice))
     }
@@ -224,7 +224,7 @@ impl State {
         let entries = names.into_iter().filter_map(|name| self.pools.get(&key.beside(name)));
         let mut entries =
             Vec::from_iter(entries.map(|it| (Precedence::of(&it.pool.spec.placement), it)));
-        let is_old = group.keeps_old_order() || !self.follows(Rule::PrefersSpecificPools);
+        let is_old = group.keeps_old_order() || self.replays(Old::OrdersGroupsByName);
         entries.sort_by_key(
             |(precedence, _)| if is_old { precedence.in_old_order() } else { *precedence },
         );
@@ -234,7 +234,7 @@ impl State {
             .retain(|(it, _)| unknown_from.is_none_or(|priority| it.is_before_labels_at(priority)));
         let offer = |&(precedence, entry): &(Precedence, &PoolEntry)| {
             let mut choice = self.offer(entry, request, now)?;
-            if choice.new_subnet.is_some() && self.follows(Rule::FindsRoomForSubnets) {
+            if choice.new_subnet.is_some() && !self.replays(Old::LowestUnreservedSubnet) {
                 let alike = entries.iter().filter(|(other, _)| *other == precedence);
                 let own = alike.filter_map(|(_, it)| {
                     self.subnet_entry(&it.pool.spec.key, &request.attachment.node)

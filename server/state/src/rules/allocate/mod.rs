@@ -3,7 +3,7 @@
 
 pub(crate) mod choice;
 pub(crate) mod fit;
-mod order;
+pub(crate) mod order;
 pub(crate) mod overlap_mode;
 pub(crate) mod pick;
 mod ranges;
@@ -25,13 +25,14 @@ use crate::model::number::{Family, number};
 use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::model::placement::Misfit;
 use crate::model::record::{Allocation, Assigned, Origin};
+use crate::model::replay::Old;
 use crate::model::types::{ClusterTime, Dns, Order};
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::{Choice, Pick, bridge_address, own_gateways};
 use crate::rules::allocate::fit::{resolve, resolve_held};
 use crate::rules::allocate::pick::pick;
 use crate::rules::apply::Apply;
 use crate::rules::recovery::adds as recovery;
+use crate::rules::recovery::certainty::Certainty;
 
 impl Apply<'_> {
     pub(crate) fn allocate(&mut self, request: &Allocate) -> Outcome {
@@ -241,7 +242,7 @@ fn add_bridges(addresses: &mut [Assigned]) {
 /// Whether a numbered pod gets an address that waits for its name.
 fn returns_to(state: &State, request: &Allocate, pick: &Pick<'_>) -> bool {
     let Allocate { attachment, pod, .. } = request;
-    if !state.follows(Rule::RanksCooling) || !state.is_numbered(pod) {
+    if state.replays(Old::NoRanks) || !state.is_numbered(pod) {
         return false;
     }
     let Some(Hold::Waiting { identity, .. }) = state.hold(&pick.choice.pool.space, pick.address)
@@ -326,7 +327,7 @@ fn find_in_launchers<T>(
     }
     let Allocate { attachment, pod, .. } = request;
     let result = |launcher: &Allocation| {
-        (!recovery::may_be_outdated(state, launcher)).then(|| result(launcher))?
+        (state.certainty(launcher) > Certainty::Skipped).then(|| result(launcher))?
     };
     if !state.keeps_guest_addresses() {
         return state.launchers(attachment, pod).find_map(|launcher| result(&launcher));

@@ -9,8 +9,8 @@ use crate::index::intervals::{Intervals, without};
 use crate::index::stored::Write;
 use crate::model::number::Span;
 use crate::model::record::{AskedRange, Pool};
+use crate::model::replay::Old;
 use crate::model::types::PoolKey;
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::Choice;
 use crate::rules::apply::Apply;
 
@@ -25,7 +25,7 @@ type Parts = Vec<(IpAddr, IpAddr)>;
 impl Apply<'_> {
     /// Records what each slot of an ADD could take from each pool.
     pub(crate) fn record_ranges(&mut self, network: &str, slots: &[Vec<Choice>]) {
-        if !self.state.follows(Rule::RecordsRanges) {
+        if self.state.replays(Old::NoAskedRanges) {
             return;
         }
         let may_change = |choice: &&Choice| {

@@ -11,8 +11,8 @@ use crate::index::state::State;
 use crate::model::command::Allocate;
 use crate::model::number::{Family, Span, number};
 use crate::model::record::Reservation;
+use crate::model::replay::Old;
 use crate::model::types::ClusterTime;
-use crate::model::version::Rule;
 use crate::rules::recovery::adds as recovery;
 
 impl State {
@@ -32,7 +32,7 @@ impl State {
             now,
             names: self.reservation_names(&request.attachment, &request.pod),
         };
-        if !self.follows(Rule::FindsRoomForSubnets) {
+        if self.replays(Old::LowestUnreservedSubnet) {
             return search.lowest(parent.span, Wanted::Unreserved);
         }
         let parts = recovery::parts_for_subnets(self, parent).chain(search.parts_for_pod());
@@ -49,7 +49,7 @@ enum Wanted {
     Any,
     /// Those in which no address cools down or is reserved for another pod.
     Unused,
-    /// Those without any reservation, as below cluster version 4.
+    /// Those without any reservation, for [`Old::LowestUnreservedSubnet`].
     Unreserved,
 }
 

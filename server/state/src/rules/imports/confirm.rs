@@ -11,8 +11,8 @@ use crate::index::stored::Write;
 use crate::model::command::{Confirm, Confirmation, Foreign, ReportedAddress};
 use crate::model::outcome::{Done, EventKind, MAX_OWNERS, Outcome};
 use crate::model::record::{Allocation, Assigned, Origin, is_same_address};
+use crate::model::replay::Old;
 use crate::model::types::Stamp;
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::Choice;
 use crate::rules::apply::Apply;
 use crate::rules::guests::has_room;
@@ -23,7 +23,7 @@ impl Apply<'_> {
     pub(crate) fn confirm_imports(&mut self, confirm: &Confirm) -> Outcome {
         let stamp = self.place_stamp(&confirm.node, confirm.stamp, &confirm.boot_id, false)?;
         // A retired machine gets no new address, but it protects what it runs.
-        if !self.state.follows(Rule::RecordsReports) {
+        if self.state.replays(Old::ReportsOnlyInRecovery) {
             self.state.check_machine(&confirm.node, &confirm.machine_id)?;
         }
         let written =
@@ -76,7 +76,7 @@ impl Apply<'_> {
         addresses: &[&ReportedAddress],
         routers: &[IpAddr],
     ) -> Option<Allocation> {
-        if self.state.follows(Rule::WatchesForeign)
+        if !self.state.replays(Old::WatchesHandoversOnly)
             && self.state.allocations.get(&new.attachment).is_none()
         {
             addresses.iter().for_each(|one| self.note_foreign_find(&one.space, one.address.addr()));

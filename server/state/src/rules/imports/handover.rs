@@ -11,8 +11,8 @@ use crate::index::stored::Write;
 use crate::model::command::{CheckedBy, HandoverSpec, ReportedAddress};
 use crate::model::outcome::{Done, Outcome, Refusal, names};
 use crate::model::record::{Handover, Node, Pool};
+use crate::model::replay::Old;
 use crate::model::types::{NodeKey, PoolKey, Revision};
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 
 /// Most bytes that a network takes in a response.
@@ -96,7 +96,8 @@ impl Apply<'_> {
     /// Notes that the cluster may serve more addresses than before. A recovery then needs new
     /// reports of foreign addresses.
     pub(crate) fn note_widened(&mut self) {
-        if self.state.cluster.recovering.is_some() && self.state.follows(Rule::WatchesForeign) {
+        if self.state.cluster.recovering.is_some() && !self.state.replays(Old::WatchesHandoversOnly)
+        {
             self.state.cluster.widened = Some(self.at.revision);
         }
     }
@@ -192,7 +193,7 @@ impl State {
     /// Whether the cluster wants to know who has an address from another plugin.
     pub fn service(&self, reported: &ReportedAddress) -> Service {
         let (space, address) = (&reported.space, reported.address.addr());
-        let is_watching = self.follows(Rule::WatchesForeign);
+        let is_watching = !self.replays(Old::WatchesHandoversOnly);
         planted!(WatchesHandoversOnly => let is_watching = false);
         let is_served = match self.handover_in(space, address.into()) {
             Some(handover) if handover.spec.returned => return Service::Returned,
@@ -210,9 +211,6 @@ impl State {
     /// Whether [`Command::AgentChecked`](crate::Command::AgentChecked) would tell the state anything
     /// that a handover can wait for. Most statuses of agents do not.
     pub fn lacks_check(&self, node: &NodeKey, revision: Revision) -> bool {
-        if !self.follows(Rule::WatchesForeign) {
-            return false;
-        }
         let Some(known) = self.checked(node) else {
             planted!(ForgetsSilentNodes => return revision != Revision::default());
             return true;

@@ -16,8 +16,8 @@ use crate::model::outcome::{
     Done, EventKind, ImportConflict, ImportResult, MAX_OWNERS, Outcome, Refusal,
 };
 use crate::model::record::{Allocation, Origin};
+use crate::model::replay::Old;
 use crate::model::types::{AttachmentKey, Pod, Stamp};
-use crate::model::version::Rule;
 use crate::rules::allocate::add_routers;
 use crate::rules::allocate::choice::{Choice, Pick};
 use crate::rules::apply::Apply;
@@ -167,7 +167,7 @@ impl Apply<'_> {
     /// Shows that the ledger records of an imported attachment up to a stamp are out of date, and
     /// were not lost by the cluster.
     pub(crate) fn fence_foreign(&mut self, attachment: &AttachmentKey, stamp: Stamp) {
-        if self.state.follows(Rule::WatchesForeign) && stamp != Stamp::default() {
+        if !self.state.replays(Old::WatchesHandoversOnly) && stamp != Stamp::default() {
             self.fence(attachment, stamp);
         }
     }

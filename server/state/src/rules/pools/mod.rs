@@ -24,11 +24,12 @@ use crate::model::outcome::{Done, Outcome, Refusal};
 use crate::model::placement::Placement;
 use crate::model::range::{Bounds, check_exclusions, usable_span};
 use crate::model::record::{Allocation, Pool};
+use crate::model::replay::Old;
 use crate::model::types::{Order, PoolKey, Revision};
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::Choice;
 use crate::rules::apply::Apply;
 use crate::rules::pools::layout::{Layout, invalid};
+use crate::rules::recovery::certainty::Certainty;
 
 impl Apply<'_> {
     pub(crate) fn create_pool(&mut self, spec: &PoolSpec) -> Outcome {
@@ -153,7 +154,7 @@ impl Apply<'_> {
             None => Pool { created: updated, updated, ..Pool::of(spec) },
         };
         (pool.inline, pool.keeps_old_order) = (inline.unwrap_or(pool.inline), keeps_old_order);
-        if self.state.follows(Rule::RecordsPoolChanges) {
+        if !self.state.replays(Old::NoPoolChangeRecord) {
             (pool.changed_wall_ms, pool.changed_by) = (self.at.wall_ms, self.actor.to_owned());
         }
         let pool = Arc::new(pool);
@@ -167,7 +168,7 @@ impl State {
     /// that it hands out if these are more. After a recovery, another pool may stand as their giver.
     /// A parent counts those of its subnets too.
     pub(crate) fn in_use(&self, key: &PoolKey) -> u64 {
-        let entry = self.pools.get(key).filter(|_| self.follows(Rule::CountsCoveredAddresses));
+        let entry = self.pools.get(key).filter(|_| !self.replays(Old::CountsOnlyGiven));
         let covered =
             entry.map_or(0, |entry| self.taken_in(&key.space, entry.span, &entry.exclude).0);
         let of_subnets = self.members(key, None).map(|it| self.allocations.given(&it.spec.key));
@@ -224,9 +225,8 @@ impl State {
                 "it does not contain {old}. To use fewer addresses, set the first and last one. To move the pool, run \
                  `quoratectl pool move`, or add `movedFrom: {old}` to its file or object"
             )
-        } else if !self.follows(Rule::WidensPools) {
-            let version = Rule::WidensPools.since();
-            format!("that needs cluster version {version}. Run `quoratectl cluster upgrade` first")
+        } else if self.replays(Old::NoWidening) {
+            "pools could not be widened yet".to_owned()
         } else {
             return self.check_own_spaces(&key.space, *cidr);
         };
@@ -247,16 +247,16 @@ impl State {
         if let Some(gateway) = gateway {
             self.check_gateway(*cidr, *gateway)?;
         }
-        let is_kept = self.follows(Rule::KeepsNextHops);
+        let is_kept = !self.replays(Old::AssignsNextHops);
         let hops = if is_kept { next_hops(pool) } else { BTreeSet::new() };
-        // A next hop that the pool already had may be in use since before version 2. Its owner
+        // A next hop that the pool already had may be in use by a pod of an early release. Its owner
         // keeps it, and other settings of the pool can still be changed.
         let before = self.pool(key).map(|old| next_hops(old)).unwrap_or_default();
         let new_hops = hops.difference(&before).copied();
         // Likewise, a report may have recorded a pod at the gateway.
         let old_gateway = self.pool(key).and_then(|old| kept_out(old));
         let new_gateway = kept_out(pool)
-            .filter(|it| Some(*it) != old_gateway || !self.follows(Rule::RecordsReports));
+            .filter(|it| Some(*it) != old_gateway || self.replays(Old::ReportsOnlyInRecovery));
         for address in new_gateway.into_iter().chain(new_hops) {
             if let Some(owner) = self.owner_against_router(&key.space, address) {
                 let holder = owner.attachment.to_string();
@@ -266,7 +266,7 @@ impl State {
         Ok(())
     }
 
-    /// The owner that keeps an address from becoming a router's. From version 4 on, a pod that only the backup has does not
+    /// The owner that keeps an address from becoming a router's. A pod that only the backup has does not
     /// during a recovery, unless it is imported: that may run without a ledger record.
     pub(crate) fn owner_against_router(
         &self,
@@ -274,8 +274,8 @@ impl State {
         address: IpAddr,
     ) -> Option<Arc<Allocation>> {
         self.owners_of(space, address).map(Packed::unpack).find(|owner| {
-            !self.follows(Rule::RecordsReports)
-                || self.counts_as_running(owner)
+            self.replays(Old::ReportsOnlyInRecovery)
+                || self.certainty(owner) > Certainty::Awaited
                 || owner.is_foreign()
         })
     }
@@ -287,16 +287,11 @@ impl State {
         let may_be_link_local = net.family == Family::V6;
         let problem = match (net.contains(gateway), is_link_local && may_be_link_local) {
             (true, _) => return Ok(()),
-            (false, true) if self.follows(Rule::LinkLocalGateways) => return Ok(()),
-            (false, true) => format!(
-                "a link-local gateway needs cluster version {}: run `quoratectl cluster upgrade` once all replicas run \
-                 the new build",
-                Rule::LinkLocalGateways.since()
-            ),
-            (false, false) if may_be_link_local => {
+            (false, true) if !self.replays(Old::NoLinkLocalGateways) => return Ok(()),
+            (false, _) if may_be_link_local => {
                 format!("is outside {cidr}: use a gateway inside it, a link-local one, or none")
             }
-            (false, false) => format!("is outside {cidr}: use a gateway inside it, or none"),
+            (false, _) => format!("is outside {cidr}: use a gateway inside it, or none"),
         };
         Err(Refusal::BadRange { field: "gateway", value: gateway.to_string(), problem })
     }

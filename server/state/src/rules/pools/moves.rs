@@ -15,7 +15,6 @@ use crate::model::placement::Placement;
 use crate::model::plan::Change;
 use crate::model::record::Pool;
 use crate::model::types::PoolKey;
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 use crate::rules::pools::layout::invalid;
 
@@ -25,9 +24,7 @@ const SUFFIX_BYTES: usize = 16;
 impl State {
     /// The stored pool that a definition moves.
     pub(super) fn moving(&self, pool: &DeclaredPool) -> Option<&Arc<Pool>> {
-        let from = pool
-            .moved_from
-            .filter(|from| *from != pool.spec.cidr && self.follows(Rule::MovesPools))?;
+        let from = pool.moved_from.filter(|from| *from != pool.spec.cidr)?;
         self.pool(&pool.spec.key).filter(|old| old.spec.cidr == from)
     }
 

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use quorate_bugs::planted;
 
+use crate::index::hold::Hold;
 use crate::index::packed::Packed;
 use crate::index::pools::PoolEntry;
 use crate::index::state::State;
@@ -11,9 +12,10 @@ use crate::model::command::Allocate;
 use crate::model::number::{Family, Span, number};
 use crate::model::outcome::Refusal;
 use crate::model::record::{Allocation, Assigned};
+use crate::model::replay::Old;
 use crate::model::types::{ClusterTime, PoolKey};
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::{Choice, Pick};
+use crate::rules::recovery::certainty::Certainty;
 use crate::rules::recovery::status::ReportStatus;
 
 /// Refuses new addresses until every node has reported those in use.
@@ -28,9 +30,9 @@ pub(crate) fn check_is_current(
     own: Option<&Allocation>,
     older: Option<&Allocation>,
 ) -> Result<(), Refusal> {
-    // Below version 4, a report can leave an attachment with only some of its addresses for a while.
+    // A recovery that began in a replayed log can have left an attachment with only some of its addresses.
     let is_part = |own: &Allocation| !own.is_foreign() && own.own().count() < request.slots.len();
-    if own.or(older).is_some_and(|known| may_be_outdated(state, known))
+    if own.or(older).is_some_and(|known| state.certainty(known) <= Certainty::Skipped)
         || state.cluster.recovering.is_some() && own.is_some_and(is_part)
     {
         return Err(Refusal::Recovering);
@@ -46,7 +48,7 @@ pub(crate) fn check_undisputed(
 ) -> Result<(), Refusal> {
     let is_same_container = (&request.pod.uid, &request.netns, &request.boot_id)
         == (&own.pod.uid, &own.netns, &own.boot_id);
-    let has_it_already = is_same_container && !state.may_have_ended(own);
+    let has_it_already = is_same_container && state.certainty(own) == Certainty::Running;
     planted!(GivesDisputedAddress => let has_it_already = true);
     let is_unrelated = |owner: &Allocation| {
         let is_same_pod = !request.pod.uid.is_empty()
@@ -60,7 +62,7 @@ pub(crate) fn check_undisputed(
             && !state.is_same_vm(&own.attachment, &request.pod, owner)
     };
     let is_disputed = |held: &&Assigned| {
-        state.follows(Rule::RecordsReports)
+        !state.replays(Old::ReportsOnlyInRecovery)
             && !has_it_already
             && state
                 .owners_of(&held.pool.space, held.address.addr())
@@ -69,7 +71,7 @@ pub(crate) fn check_undisputed(
     };
     let disputed = own.own().find(is_disputed).map(|held| held.address.addr());
     disputed
-        .or_else(|| state.in_old_conflict(own))
+        .or_else(|| reserved_for_conflict(state, own))
         .map_or(Ok(()), |address| Err(Refusal::AddressDisputed(address)))
 }
 
@@ -82,28 +84,26 @@ pub(crate) fn may_pass_on(state: &State, old: &Allocation) -> bool {
         let index = state.family_index(&held.pool.space, Family::of(address));
         index.is_some_and(|index| index.gateways.contains_key(&number(address)))
     };
-    !is_disputable && !old.own().any(is_gateway) && state.in_old_conflict(old).is_none()
+    !is_disputable && !old.own().any(is_gateway) && reserved_for_conflict(state, old).is_none()
 }
 
-/// Whether pods may run that the state does not have yet. A released address may then be that of such a pod.
-pub(crate) fn may_lack_pods(state: &State) -> bool {
-    state.cluster.recovering.is_some()
-}
-
-/// False while the addresses of a launcher pod may belong to other pods by now, so that no new one may keep them.
-pub(crate) fn may_keep_from(state: &State, launcher: &Allocation) -> bool {
-    state.counts_as_running(launcher)
+/// An address of a skipped node that an early release has reserved, because another pod has reported it. Only that pod may be
+/// left with it, so an ADD that got it could begin a duplicate.
+fn reserved_for_conflict(state: &State, allocation: &Allocation) -> Option<IpAddr> {
+    if state.nodes.get(&allocation.attachment.node)?.skipped? <= allocation.revision {
+        return None;
+    }
+    let is_reserved = |held: &&Assigned| {
+        let address = held.address.addr();
+        let over = state.reservation_of(&held.pool.space, address);
+        matches!(over.map(|over| Hold::reservation(over, address)), Some(Hold::Conflict(_)))
+    };
+    allocation.own().find(is_reserved).map(|held| held.address.addr())
 }
 
 /// False while a launcher pod may not have got back yet what it keeps for the guest.
 pub(crate) fn has_all_kept(state: &State, launcher: &Allocation) -> bool {
     state.report_status(&launcher.attachment.node) != Some(ReportStatus::Waiting)
-}
-
-/// Whether a report may still show that an allocation has ended, and another pod has its addresses.
-/// No ADD gets them until then.
-pub(crate) fn may_be_outdated(state: &State, allocation: &Allocation) -> bool {
-    state.cluster.recovering.is_some() && state.is_only_in_backup(allocation)
 }
 
 /// Where the search for a free address begins; `None` unless a node is unreported.

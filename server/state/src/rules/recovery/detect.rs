@@ -9,23 +9,19 @@ use crate::index::state::State;
 use crate::model::command::{ReportedAddress, ReportedAttachment};
 use crate::model::record::is_same_address;
 use crate::model::types::Stamp;
-use crate::model::version::Rule;
 
 impl State {
     /// The first ledger record that [proves](State::has_forgotten) a loss. Each comes with the incarnation
     /// that assigned it, and `order` compares that with the cluster's, if it can.
     ///
     /// Of other incarnations, only running containers count: those of a later one, and after a wrong `--fresh` those of an earlier one.
-    /// The state has no mark of recoveries below version 4, so `order` must not compare an incarnation of that time.
+    /// The state has no mark of the recoveries of early releases, so `order` must not compare an incarnation of their time.
     pub fn first_forgotten<'a>(
         &self,
         records: impl IntoIterator<Item = (&'a str, &'a ReportedAttachment)>,
         order: impl Fn(&str) -> Option<Ordering>,
     ) -> Option<(&'a str, &'a ReportedAttachment)> {
-        let counts = |order: Ordering| {
-            self.follows(Rule::RecordsReports)
-                && (order.is_gt() || self.cluster.last_loss.is_none())
-        };
+        let counts = |order: Ordering| order.is_gt() || self.cluster.last_loss.is_none();
         let may_prove = |(of, record): &(&str, &ReportedAttachment)| {
             *of == self.cluster.incarnation
                 || record.running && !of.is_empty() && order(of).is_some_and(counts)
@@ -38,13 +34,8 @@ impl State {
     /// end sets a fence or raises the node's floor.)
     ///
     /// Only records of the last seen boot, or of a boot that the cluster does not know, can prove
-    /// it: times of different boots cannot be compared. Always false during a recovery,
-    /// unless the state has lost an upgrade that the record has seen.
+    /// it: times of different boots cannot be compared. Always false during a recovery.
     pub fn has_forgotten(&self, record: &ReportedAttachment) -> bool {
-        // Such an old state cannot tell a lost imported address from one that has ended.
-        if record.cluster_version > self.cluster.version {
-            return true;
-        }
         let ReportedAttachment { attachment, stamp, boot_id, addresses, gone, .. } = record;
         let has_not_ended = match self.nodes.get(&attachment.node) {
             None => true,
@@ -73,15 +64,14 @@ impl State {
     fn may_lack_imported(&self, record: &ReportedAttachment, reported: &ReportedAddress) -> bool {
         planted!(LostImportsStartNothing => return true);
         let (space, address) = (&reported.space, reported.address.addr());
-        // Below version 3, a confirmation gave an allocation another name without a fence.
+        // In early releases, a confirmation gave an allocation another name without a fence.
         let is_renamed = || {
             let mut owners = self.owners_of(space, address).map(Packed::unpack);
             owners
                 .any(|owner| owner.is_foreign() && owner.attachment.node == record.attachment.node)
         };
         let own = self.allocations.get(&record.attachment);
-        !self.follows(Rule::WatchesForeign)
-            || self.is_returned(space, address)
+        self.is_returned(space, address)
             || own.is_some_and(|own| own.latest > record.stamp)
             || is_renamed()
     }

@@ -15,6 +15,7 @@ use crate::model::types::{AddressKey, AttachmentKey, Kept};
 use crate::rules::allocate::choice::Pick;
 use crate::rules::apply::Apply;
 use crate::rules::guests::{MAX_LAUNCHERS, has, is_same_container, kept};
+use crate::rules::recovery::certainty::Certainty;
 
 impl Apply<'_> {
     /// At the end of a recovery, the addresses that no launcher pod has got cool down as at other times.
@@ -122,7 +123,7 @@ impl State {
     /// The allocations of a virtual machine that count as running, and the others.
     fn reported_launchers(&self, vm: &Vm) -> (Vec<Arc<Allocation>>, Vec<Arc<Allocation>>) {
         let all = self.allocations.of_vm(vm).take(MAX_LAUNCHERS).map(Packed::unpack);
-        all.partition(|launcher| self.counts_as_running(launcher))
+        all.partition(|launcher| self.certainty(launcher) > Certainty::Awaited)
     }
 
     /// Whether a spare address in a ledger record can no longer be that of its virtual machine. The
@@ -136,7 +137,7 @@ impl State {
         !self.can_be_owned(spare)
             || owners.any(|owner| {
                 (!owner.is_foreign() || self.vm(&owner.attachment, &owner.pod).is_some())
-                    && self.counts_as_running(&owner)
+                    && self.certainty(&owner) > Certainty::Awaited
                     && !self.is_same_vm(&record.attachment, &record.pod, &owner)
             })
     }

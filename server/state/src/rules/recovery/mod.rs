@@ -4,13 +4,13 @@
 //! replaced by older copies, and if it is initialized where another one may have been. It assigns no new address until every
 //! node has reported or was skipped.
 //!
-//! This file begins and ends a recovery. Read `report`, `status`, `unreported`, `shown` and `pools` next. `old` is only for clusters below version 4.
+//! This file begins and ends a recovery. Read `report`, `status`, `certainty`, `unreported`, `shown` and `pools` next.
 
 pub(crate) mod adds;
+pub(crate) mod certainty;
 mod detect;
 mod guests;
 mod imports;
-mod old;
 mod pools;
 mod record;
 mod report;
@@ -28,8 +28,8 @@ use crate::index::stored::Write;
 use crate::model::access::AccessRefusal;
 use crate::model::outcome::{Done, Outcome, Refusal, names};
 use crate::model::record::{Basis, Node, Point};
+use crate::model::replay::Old;
 use crate::model::types::{ClusterTime, NodeKey, Revision};
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 use crate::rules::recovery::status::ReportStatus;
 
@@ -53,11 +53,11 @@ impl Apply<'_> {
     /// Lets the recovery go on without a node. Its stored addresses stay, and it is unreported from now on.
     pub(crate) fn skip_node(&mut self, node: &NodeKey) -> Outcome {
         let Some(status) = self.state.report_status(node) else { return Ok(Done::Skipped) };
-        if status == ReportStatus::Done && self.state.follows(Rule::RecordsReports) {
+        if status == ReportStatus::Done && !self.state.replays(Old::ReportsOnlyInRecovery) {
             return Ok(Done::Skipped);
         }
         let revision = self.at.revision;
-        let skipped = self.state.follows(Rule::DoubtsSkippedNodes).then_some(revision);
+        let skipped = (!self.state.replays(Old::TrustsSkippedNodes)).then_some(revision);
         let known = self.state.nodes.get(node).cloned().unwrap_or_default();
         let marked = Node { reported: revision, waits: false, opened: None, skipped, ..known };
         self.write(Write::Node(node.clone(), Some(marked)));
@@ -105,11 +105,11 @@ impl Apply<'_> {
         if let Some(cluster) = omitted {
             return Err(AccessRefusal::Unlisted(cluster.clone()).into());
         }
-        if self.state.follows(Rule::RecordsReports) {
+        if self.state.replays(Old::ReportsOnlyInRecovery) {
+            self.free_reported_gateways();
+        } else {
             self.state.cluster.last_loss = self.state.cluster.recovering;
             self.forget_earlier_avoidance();
-        } else {
-            self.free_reported_gateways();
         }
         self.keep_after_recovery();
         self.settle_all_subnets();
@@ -131,6 +131,11 @@ impl Apply<'_> {
 }
 
 impl State {
+    /// Whether the cluster recovers. Pods may then run that the state does not have yet.
+    pub fn is_recovering(&self) -> bool {
+        self.cluster.recovering.is_some()
+    }
+
     /// Checks that this incarnation recovers.
     ///
     /// # Errors
@@ -154,11 +159,9 @@ impl State {
 
     /// Before a recovery begins: notes that the state has the data of this revision and time.
     fn note_basis(&mut self, (revision, clock): (Revision, ClusterTime)) {
+        let has_none = self.replays(Old::NoBasis);
         let cluster = &mut self.cluster;
-        if cluster.recovering.is_none()
-            && cluster.basis.is_none()
-            && cluster.version >= Rule::KnowsBasis.since()
-        {
+        if cluster.recovering.is_none() && cluster.basis.is_none() && !has_none {
             let here = Some(Point {
                 incarnation: cluster.incarnation.clone(),
                 revision,

@@ -14,8 +14,8 @@ use crate::model::command::{PoolSpec, ReportedAddress};
 use crate::model::number::Span;
 use crate::model::placement::Placement;
 use crate::model::record::{Assigned, Pool};
+use crate::model::replay::Old;
 use crate::model::types::PoolKey;
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::Choice;
 use crate::rules::apply::Apply;
 
@@ -41,7 +41,7 @@ impl State {
 
     /// Whether a declaration wins over a stored pool: during a recovery, over all that no operator has changed in it.
     pub(crate) fn may_be_replaced(&self, pool: &Pool) -> bool {
-        self.follows(Rule::RecordsReports)
+        !self.replays(Old::ReportsOnlyInRecovery)
             && self.cluster.recovering.is_some_and(|since| pool.updated <= since || pool.inline)
     }
 

@@ -14,7 +14,7 @@ use crate::rules::guests::{has, kept};
 
 impl Apply<'_> {
     /// The addresses on the record's interface. `assign` is asked for those that its stored allocation lacks.
-    pub(super) fn addresses_of_record(
+    pub(crate) fn addresses_of_record(
         &mut self,
         record: &ReportedAttachment,
         own: Option<&Allocation>,
@@ -37,7 +37,7 @@ impl Apply<'_> {
     }
 
     /// The allocation of a record, without addresses.
-    pub(super) fn allocation_of_record(
+    pub(crate) fn allocation_of_record(
         &self,
         report: &NodeReport,
         record: &ReportedAttachment,
@@ -62,7 +62,7 @@ impl Apply<'_> {
     }
 
     /// Stores that allocation with the record's routers, and with what it has kept for a guest so far.
-    pub(super) fn store_reported(
+    pub(crate) fn store_reported(
         &mut self,
         mut new: Allocation,
         own: Option<&Allocation>,
@@ -81,7 +81,7 @@ impl Apply<'_> {
     }
 
     /// Adds the addresses that a launcher pod keeps for its guest. `assign` is asked for those that its allocation lacks.
-    pub(super) fn record_kept(
+    pub(crate) fn record_kept(
         &mut self,
         record: &ReportedAttachment,
         mut assign: impl FnMut(&mut Self, &ReportedAddress, Kept) -> Option<Assigned>,
@@ -131,7 +131,7 @@ impl Apply<'_> {
 
     /// The stored allocation of the attachment, if all its addresses are reported. Otherwise it is
     /// out of date and ends.
-    pub(super) fn known_as_reported(
+    pub(crate) fn known_as_reported(
         &mut self,
         record: &ReportedAttachment,
     ) -> Option<Arc<Allocation>> {

@@ -13,19 +13,16 @@ use crate::model::command::{NodeReport, ReportedAddress, ReportedAttachment};
 use crate::model::outcome::{Done, EventKind, MAX_OWNERS};
 use crate::model::record::{Allocation, Assigned, Origin, is_same_address};
 use crate::model::types::{Kept, Stamp};
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::Pick;
 use crate::rules::apply::Apply;
 use crate::rules::imports::handover::Service;
+use crate::rules::recovery::certainty::Certainty;
 use crate::rules::recovery::record::are_all_reported;
 use crate::rules::recovery::status::ReportStatus;
 
 impl State {
     /// Whether a part of a report has to go into the log. Almost none has, outside a recovery.
     pub fn needs(&self, report: &NodeReport) -> bool {
-        if !self.follows(Rule::RecordsReports) {
-            return self.cluster.recovering.is_some();
-        }
         let is_empty = !report.last && report.records.is_empty() && report.foreign.is_empty();
         self.awaits(report) && !is_empty
             || report.records.iter().any(|record| self.is_news(report, record))
@@ -34,10 +31,9 @@ impl State {
     /// Whether all records of this machine count, also those that it does not know to be running. At other times such a record
     /// would bring a released address back for ever.
     pub fn awaits(&self, report: &NodeReport) -> bool {
-        self.follows(Rule::RecordsReports)
-            && (self.cluster.recovering.is_some()
-                || self.is_unreported(&report.node)
-                || self.is_first_since_retired(report))
+        self.is_recovering()
+            || self.is_unreported(&report.node)
+            || self.is_first_since_retired(report)
     }
 
     /// Whether a machine's report counts for its node. Another machine may have the name if this one is retired, and has it if that
@@ -76,7 +72,8 @@ impl State {
         record.addresses.iter().any(is_lacking)
             || own.is_some_and(|own| {
                 own.origin != Origin::Imported
-                    && (self.may_have_ended(&own) || own.machine_id != report.machine_id)
+                    && (self.certainty(&own) < Certainty::Running
+                        || own.machine_id != report.machine_id)
             })
     }
 
@@ -181,8 +178,8 @@ impl Apply<'_> {
             addresses,
             ..self.allocation_of_record(report, record, stamp, own.as_deref())
         };
-        new.is_only_in_ledger =
-            !record.running && own.as_ref().is_none_or(|own| self.state.may_have_ended(own));
+        new.is_only_in_ledger = !record.running
+            && own.as_ref().is_none_or(|own| self.state.certainty(own) < Certainty::Running);
         if !is_newest {
             new.pod.uid.clear();
         }

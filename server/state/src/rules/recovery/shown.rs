@@ -16,6 +16,7 @@ use crate::model::outcome::{Done, Outcome};
 use crate::model::record::Reservation;
 use crate::model::types::{AddressKey, NodeKey};
 use crate::rules::apply::Apply;
+use crate::rules::recovery::certainty::Certainty;
 
 impl State {
     /// Whether a pool covers the address, and nothing lasting keeps it from new pods. An owner that is only in the backup may be
@@ -24,7 +25,9 @@ impl State {
         !self.pools_of_address(space, address).is_empty()
             && self.reservation_of(space, address).is_none()
             && !matches!(self.hold(space, address), Some(Hold::Waiting { .. }))
-            && self.owners_of(space, address).all(|it| self.is_only_in_backup(&it.unpack()))
+            && self
+                .owners_of(space, address)
+                .all(|it| self.certainty(&it.unpack()) <= Certainty::InBackup)
     }
 }
 

@@ -14,8 +14,9 @@ use crate::model::command::{At, Command, Declaration, ReportedAddress};
 use crate::model::outcome::MAX_OWNERS;
 use crate::model::record::{Allocation, Assigned, Basis, Node};
 use crate::model::types::{NodeKey, Revision};
-use crate::model::version::Rule;
+use crate::model::version::LOWEST_VERSION;
 use crate::rules::apply::Apply;
+use crate::rules::recovery::certainty::Certainty;
 
 /// What the other sources add to the one with the newest settings.
 #[derive(Debug, Default)]
@@ -28,6 +29,7 @@ pub struct OtherSources<'a> {
 
 impl State {
     /// Starts the recovery of a new cluster with these settings and the other sources. `basis` says how old they are together.
+    /// Settings of an earlier version are raised first.
     pub fn restore(
         &mut self,
         cluster_id: &str,
@@ -37,7 +39,7 @@ impl State {
     ) {
         let all = || others.addresses.iter().chain(&others.unfinished).map(|it| &it.cluster);
         let newest = all().map(|it| it.revision).fold(self.cluster.revision, Revision::max);
-        let version = all().map(|it| it.version).fold(self.cluster.version, u32::max);
+        let version = all().map(|it| it.version).fold(LOWEST_VERSION, u32::max);
         let at = At { revision: newest, clock: self.cluster.clock, wall_ms: 0 };
         self.cluster.is_closed = false;
         if version > self.cluster.version {
@@ -45,7 +47,7 @@ impl State {
         }
         self.cluster.revision = newest;
         self.start_recovery(cluster_id, incarnation);
-        self.cluster.basis = self.follows(Rule::KnowsBasis).then(|| Arc::new(basis));
+        self.cluster.basis = Some(Arc::new(basis));
         // What follows counts as done in this recovery.
         let at = At { revision: Revision { index: newest.index + 1, position: 0 }, ..at };
         if all().next().is_some() {
@@ -87,7 +89,7 @@ impl State {
     }
 
     fn has_reported_addresses(&self, node: &NodeKey) -> bool {
-        self.allocations_of_node(node, None).any(|it| !self.is_only_in_backup(&it))
+        self.allocations_of_node(node, None).any(|it| self.certainty(&it) > Certainty::InBackup)
     }
 
     /// The commands for the pools, reservations and revocations that are newer than the beginning of the recovery.

@@ -1,9 +1,8 @@
-//! Which reports a recovery still needs, and which allocations count as reported.
+//! Which reports a recovery still needs.
 
 use crate::index::state::State;
-use crate::model::record::Allocation;
+use crate::model::replay::Old;
 use crate::model::types::{NodeKey, Revision};
-use crate::model::version::Rule;
 
 /// Whether a recovery still needs a node's report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,49 +41,13 @@ impl State {
         opened.is_some() && opened < self.cluster.widened
     }
 
-    /// Whether reports should also have the addresses that another plugin has assigned.
-    pub fn wants_foreign(&self) -> bool {
-        self.cluster.recovering.is_some() && self.cluster.version >= Rule::WatchesForeign.since()
-    }
-
-    /// Whether a node was skipped, and has neither reported nor been retired since. Below version 4, that is known only during
-    /// the recovery.
+    /// Whether a node was skipped, and has neither reported nor been retired since.
     pub fn is_unreported(&self, key: &NodeKey) -> bool {
         let Some(node) = self.nodes.get(key) else { return false };
-        match self.follows(Rule::RecordsReports) {
-            true => node.skipped.is_some(),
-            false => {
-                self.report_status(key) == Some(ReportStatus::Done)
-                    && node.skipped == Some(node.reported)
-            }
+        if self.replays(Old::ReportsOnlyInRecovery) {
+            return self.report_status(key) == Some(ReportStatus::Done)
+                && node.skipped == Some(node.reported);
         }
-    }
-
-    /// Whether no report or ADD has named an allocation since the cluster lost data.
-    pub fn is_only_in_backup(&self, allocation: &Allocation) -> bool {
-        let loss = self.cluster.recovering.or(self.cluster.last_loss);
-        Some(allocation.revision) <= loss || self.is_skipped(allocation)
-    }
-
-    /// Whether only the backup or a ledger speaks for an allocation, and no ADD or container runtime since.
-    pub(crate) fn may_have_ended(&self, allocation: &Allocation) -> bool {
-        allocation.is_only_in_ledger || self.is_only_in_backup(allocation)
-    }
-
-    /// Whether subnets, gateways and guests must reckon with an allocation. During a recovery they must only
-    /// after its node has reported it, which gives it a new revision, or was skipped.
-    pub(crate) fn counts_as_running(&self, allocation: &Allocation) -> bool {
-        self.cluster.recovering.is_none_or(|since: Revision| {
-            allocation.revision > since || self.skipped_at(allocation) > Some(since)
-        })
-    }
-
-    /// Whether a recovery has skipped the node of an allocation, and no report or ADD has named it since.
-    pub(crate) fn is_skipped(&self, allocation: &Allocation) -> bool {
-        self.skipped_at(allocation) > Some(allocation.revision)
-    }
-
-    fn skipped_at(&self, allocation: &Allocation) -> Option<Revision> {
-        self.nodes.get(&allocation.attachment.node)?.skipped
+        node.skipped.is_some()
     }
 }

@@ -14,8 +14,8 @@ use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::number::{Span, number};
 use crate::model::record::Pool;
+use crate::model::replay::Old;
 use crate::model::types::PoolKey;
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 
 /// Most upper halves that a pool keeps. That of a further range moves up with each ADD.
@@ -27,7 +27,7 @@ impl State {
         planted!(AssignsGapsFirst => return false);
         !self.skipped.is_empty()
             && self.cluster.recovering.is_none()
-            && self.follows(Rule::AvoidsUnreported)
+            && !self.replays(Old::IgnoresUnreported)
     }
 
     /// Where the upper half of a range begins.

@@ -13,11 +13,9 @@ use crate::model::command::PoolSpec;
 use crate::model::number::{Family, Span, number};
 use crate::model::outcome::EventKind;
 use crate::model::record::{Allocation, Assigned, Cooling, Rank, Waiter};
+use crate::model::replay::Old;
 use crate::model::types::{AddressKey, AttachmentKey, ClusterTime, Pod, PoolKey};
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
-use crate::rules::identity::rank_by_name;
-use crate::rules::recovery::adds as recovery;
 
 /// Shortest cool-down in milliseconds of cluster time. If no other address is free, one that was
 /// released this long ago is assigned before its pool's cool-down is over. Not earlier: the main
@@ -48,8 +46,7 @@ impl Apply<'_> {
     pub(crate) fn cool_down(&mut self, held: &Assigned, owner: &Allocation, has_answered: bool) {
         let (space, address) = (held.pool.space.as_str(), held.address.addr());
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
-        let identity =
-            identity.filter(|_| held.kept.is_none() || recovery::may_lack_pods(self.state));
+        let identity = identity.filter(|_| held.kept.is_none() || self.state.is_recovering());
         let cool_down_ms =
             self.state.record_life_ms(space, address, identity.as_deref(), has_answered);
         if self.now().plus_ms(cool_down_ms) <= self.now() {
@@ -102,7 +99,7 @@ impl Apply<'_> {
         let index = self
             .state
             .family_index(space, family)
-            .filter(|_| self.state.follows(Rule::Identities))?;
+            .filter(|_| !self.state.replays(Old::NoIdentities))?;
         let is_cool = |(released, oldest): &(ClusterTime, IpAddr)| {
             released.plus_ms(self.state.cool_down_ms(space, *oldest, None)) <= self.now()
         };
@@ -116,25 +113,6 @@ impl Apply<'_> {
             .map(|(_, released, oldest)| (*released, family.address(*oldest)))
             .find(is_cool)
             .map(|(_, oldest)| oldest)
-    }
-
-    /// Ranks the addresses that began to wait below cluster version 3.
-    pub(crate) fn rank_cooling_addresses(&mut self) {
-        let mut ranked = Vec::new();
-        for (space, family, index) in self.state.family_indexes() {
-            for (number, old) in &index.cooling {
-                let rank = self.state.waits_for(old).map_or(old.rank, rank_by_name);
-                if rank != old.rank {
-                    let key =
-                        AddressKey { space: space.to_owned(), address: family.address(*number) };
-                    ranked.push(Write::Cooling(
-                        key,
-                        Some(Arc::new(Cooling { rank, ..Cooling::clone(old) })),
-                    ));
-                }
-            }
-        }
-        ranked.into_iter().for_each(|write| self.write(write));
     }
 
     /// Recomputes the cool-downs in all pools.
@@ -212,7 +190,7 @@ impl State {
         let index = self.family_index(space, family);
         let cool_down_ms =
             index.map_or(0, |index| index.cidrs.cool_down_ms(family, number(address)));
-        let may_pass = recovery::may_lack_pods(self) && self.keeps_guest_addresses();
+        let may_pass = self.is_recovering() && self.keeps_guest_addresses();
         let waits = identity.is_some_and(|name| cool_down_ms > 0 || may_pass && is_of_vm(name));
         planted!(WaitsBriefly => let waits = false);
         if waits { cool_down_ms.max(WAIT_MS) } else { cool_down_ms }

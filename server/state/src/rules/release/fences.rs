@@ -5,8 +5,8 @@ use quorate_bugs::planted;
 use crate::index::stored::Write;
 use crate::model::outcome::Refusal;
 use crate::model::record::{Fence, Node};
+use crate::model::replay::Old;
 use crate::model::types::{AttachmentKey, NodeKey, Stamp};
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 
 /// Lifetime of a fence in milliseconds of cluster time: longer than any request can be in flight.
@@ -33,9 +33,8 @@ impl Apply<'_> {
     /// - An epoch that was ended by the node's retirement is out of date, even in the boot that was
     ///   last seen. Requests that were in flight are refused; a node that is alive after all raises
     ///   its epoch and continues.
-    /// - From cluster version 2 on, an epoch below the first one of the last seen boot is out of
-    ///   date too: that boot started over because its clock went back
-    ///   ([`Rule::EndsEarlierEpochs`]).
+    /// - An epoch below the first one of the last seen boot is out of date too: that boot started
+    ///   over because its clock went back.
     /// - An epoch that another boot has used is out of date, even if it is equal to the highest
     ///   one: the epoch file was lost together with the boot that wrote it.
     /// - A spooled stamp is never out of date. One of an earlier boot sorts before every stamp of
@@ -70,7 +69,7 @@ impl Apply<'_> {
         let another_boot = !same_boot && !boot_id.is_empty() && !known.boot_id.is_empty();
         let began_again = same_boot
             && stamp.epoch < known.boot_epoch
-            && self.state.follows(Rule::EndsEarlierEpochs);
+            && !self.state.replays(Old::AcceptsEarlierEpochs);
         let is_over = (stamp.epoch <= known.retired || began_again) && !spooled;
         if same_boot && !is_over {
             let placed = Stamp { epoch: known.boot_epoch, ..stamp };
@@ -91,7 +90,7 @@ impl Apply<'_> {
         }
         if stamp.epoch > known.epoch || !boot_id.is_empty() {
             let (epoch, boot_id) = (stamp.epoch, boot_id.to_owned());
-            let ends_a_boot = known.epoch > 0 && self.state.follows(Rule::RecordsReports);
+            let ends_a_boot = known.epoch > 0 && !self.state.replays(Old::ReportsOnlyInRecovery);
             let reports_from = ends_a_boot.then_some(self.at.revision).or(known.reports_from);
             let seen = Node { epoch, boot_id, boot_epoch: epoch, reports_from, ..known };
             self.write(Write::Node(node.clone(), Some(seen)));
@@ -121,7 +120,7 @@ impl Apply<'_> {
 
     /// The same after an operator's release.
     pub(crate) fn fence_forced(&mut self, attachment: &AttachmentKey, stamp: Stamp) {
-        self.leave_fence(attachment, stamp, stamp, self.state.follows(Rule::RecordsReports));
+        self.leave_fence(attachment, stamp, stamp, !self.state.replays(Old::ReportsOnlyInRecovery));
     }
 
     /// Sets the fence of an ADD that is undone. What the attachment had before that ADD stays

@@ -13,10 +13,9 @@ use crate::index::stored::Write;
 use crate::model::command::{Collect, Release, ReportedAddress};
 use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::model::record::{Allocation, Assigned, Fence, is_same_address};
+use crate::model::replay::Old;
 use crate::model::types::{AddressKey, AttachmentKey, Revision, Stamp};
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
-use crate::rules::recovery::adds as recovery;
 
 impl Apply<'_> {
     pub(crate) fn release(&mut self, release: &Release) -> Outcome {
@@ -108,7 +107,7 @@ impl Apply<'_> {
         // Two empty machine ids do not prove that it is the same machine, but a boot id does.
         let same_machine = match allocation.machine_id.as_str() {
             "" => {
-                self.state.follows(Rule::KnowsMachineByBoot)
+                !self.state.replays(Old::NeedsMachineId)
                     && !collect.boot_id.is_empty()
                     && allocation.boot_id == collect.boot_id
             }
@@ -142,7 +141,7 @@ impl Apply<'_> {
                 self.state.owners_of(&held.pool.space, held.address.addr()).next().is_some();
             let is_reported = reported.is_some_and(|reported| is_same_address(held, reported));
             // In a recovery it waits instead, unless it has an owner: another pod may still report it.
-            let waits = recovery::may_lack_pods(self.state) && !has_owner;
+            let waits = self.state.is_recovering() && !has_owner;
             let has_passed = !is_reported && !waits && self.bequeath(allocation, held);
             if !has_owner && !has_passed {
                 self.cool_down(held, allocation, false);

@@ -6,9 +6,10 @@ use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::model::record::{Allocation, Node, Origin};
+use crate::model::replay::Old;
 use crate::model::types::{NodeKey, Revision, Stamp};
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
+use crate::rules::recovery::certainty::Certainty;
 
 /// Most retired machines that are remembered of a node. No node name has that many machines at a
 /// time.
@@ -64,7 +65,7 @@ impl Apply<'_> {
         if machine_id.is_none() {
             (ended.checked, ended.opened, ended.had_addresses) = (None, None, false);
         }
-        if self.state.follows(Rule::RecordsReports) {
+        if !self.state.replays(Old::ReportsOnlyInRecovery) {
             (ended.awaits_retired, ended.reports_from) = (true, Some(self.at.revision));
             if ended.skipped.take_if(|_| machine_id.is_none()).is_some() {
                 self.stop_keeping_back_for(node);
@@ -120,7 +121,7 @@ impl Apply<'_> {
         let mut accepted = 0;
         for other in others {
             // A new revision would count as a report, which only the node can make.
-            let is_reported = !self.state.is_only_in_backup(&other);
+            let is_reported = self.state.certainty(&other) > Certainty::InBackup;
             self.store(&Allocation {
                 machine_id: machine_id.to_owned(),
                 revision: if is_reported { self.at.revision } else { other.revision },

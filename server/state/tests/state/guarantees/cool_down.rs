@@ -47,12 +47,11 @@ fn wake(resting: &mut Resting, state: &State, now: u64) {
 
 /// Adds the addresses that this command released.
 fn lay_down(resting: &mut Resting, scene: &Scene<'_>) {
-    let version = scene.before.cluster().version;
     let ended: Vec<_> = scene.ended().map(|(_, held)| held).collect();
     for allocation in &ended {
         let is_heir = |other: &&Arc<Allocation>| {
             let ours = (&allocation.attachment, &allocation.pod);
-            *other == allocation || are_one_vm(ours, (&other.attachment, &other.pod), version)
+            *other == allocation || are_one_vm(ours, (&other.attachment, &other.pod))
         };
         for assigned in &allocation.addresses {
             let place = (assigned.pool.space.clone(), assigned.address.addr());
@@ -64,7 +63,7 @@ fn lay_down(resting: &mut Resting, scene: &Scene<'_>) {
             let rest = Rest {
                 released: scene.after.clock().0,
                 by: ended.iter().filter(is_heir).cloned().collect(),
-                identity: returns_as(&allocation.pod, version),
+                identity: returns_as(&allocation.pod),
             };
             resting.insert(place, rest);
         }
@@ -149,19 +148,19 @@ fn alternative(
 }
 
 fn is_gateway(state: &State, space: &str, address: IpAddr) -> bool {
-    if state.cluster().version >= 3 && is_router_in_use(state, space, address) {
+    if is_router_in_use(state, space, address) {
         return true;
     }
     state.pools(Some(space), None).filter(|pool| !pool.spec.allocate_gateway).any(|pool| {
         let is_next_hop = pool.spec.routes.iter().any(|route| route.gw == address.to_string());
-        pool.spec.gateway == Some(address) || is_next_hop && state.cluster().version >= 2
+        pool.spec.gateway == Some(address) || is_next_hop
     })
 }
 
 /// Whether the address is reserved for the requesting pod.
 fn kept_for(state: &State, ask: &Allocate, space: &str, address: IpAddr) -> bool {
     let kept = state.reservation_of(space, address).and_then(|kept| kept.spec.identity.as_deref());
-    fits(kept, &ask.pod, state.cluster().version)
+    fits(kept, &ask.pod)
 }
 
 fn judge(resting: &mut Resting, scene: &Scene<'_>) {
@@ -174,16 +173,12 @@ fn judge(resting: &mut Resting, scene: &Scene<'_>) {
     // The addresses that a newer sandbox does not inherit were the pod's own: it may get them
     // back at once.
     lay_down(resting, scene);
-    // At the upgrade to version 3, launcher pods get the addresses that rest for their machine.
-    if matches!(scene.command, Command::RaiseVersion(_)) {
-        resting.retain(|(space, address), _| scene.after.owners_of(space, *address).count() == 0);
-    }
     let Some((ask, allocation)) = add else { return };
     for (slot, assigned) in ask.slots.iter().zip(allocation.own()) {
         let address = assigned.address.addr();
         let space = ask.space_of(slot);
         let Some(rest) = resting.remove(&(space.to_owned(), address)) else { continue };
-        let identity = returns_as(&ask.pod, scene.before.cluster().version);
+        let identity = returns_as(&ask.pod);
         let own = rest.by.iter().any(|by| {
             let same_pod = !by.pod.uid.is_empty() && by.pod.uid == ask.pod.uid
                 || identity.is_some() && identity == rest.identity;

@@ -23,10 +23,7 @@ fn belongs(command: &Command, kind: EventKind) -> bool {
         EventKind::Allocated => {
             let ends = [EventKind::Released, EventKind::Aborted, EventKind::Collected];
             ends.into_iter().any(|kind| belongs(command, kind))
-                || matches!(
-                    command,
-                    Command::Allocate(_) | Command::RetireNode { .. } | Command::RaiseVersion(_)
-                )
+                || matches!(command, Command::Allocate(_) | Command::RetireNode { .. })
         }
         EventKind::Replaced => matches!(command, Command::Allocate(_)),
         EventKind::Released => {

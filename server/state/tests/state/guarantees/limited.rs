@@ -127,8 +127,7 @@ fn recovered(mut state: State, reality: &State, loss: Loss) -> Option<State> {
         say(&mut state, &file).ok()?;
     }
     let nodes = Vec::from_iter((0..3).map(names::node));
-    // Twice, since one may have to wait for another below version 4.
-    for node in nodes.iter().chain(&nodes) {
+    for node in &nodes {
         let records = reality.allocations_of_node(node, None).map(|held| record(&held)).collect();
         let report =
             NodeReport { node: node.clone(), records, last: true, ..NodeReport::default() };

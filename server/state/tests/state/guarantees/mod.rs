@@ -174,8 +174,7 @@ fn may_belong_to_network(state: &State, ask: &Allocate, address: IpAddr) -> bool
     let all = allocations(state);
     let mut used = all.iter().flat_map(|(_, held)| &held.addresses).map(|held| held.address);
     let mut networks = NETWORKS.iter().map(|text| text.parse().expect("a constant"));
-    state.cluster().version >= 4
-        && used.any(|net| [net.network(), net.broadcast()].contains(&address))
+    used.any(|net| [net.network(), net.broadcast()].contains(&address))
         || ask.bridge_is_gateway && networks.any(|net| names::address(net, 1) == address)
 }
 

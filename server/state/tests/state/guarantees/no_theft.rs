@@ -12,7 +12,7 @@ use crate::properties::config;
 use crate::sequence::{in_order, judged, sequences};
 
 /// Whether this command may end the attachment.
-fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation, version: u32) -> bool {
+fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation) -> bool {
     match command {
         Command::Release(ask) => {
             let asked = &ask.attachment;
@@ -27,7 +27,7 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation, version
         }
         Command::Collect(ask) => {
             let is_same_machine = match allocation.machine_id.as_str() {
-                "" => version >= 3 && ask.boot_id == allocation.boot_id,
+                "" => ask.boot_id == allocation.boot_id,
                 id => id == ask.machine_id,
             };
             ask.node == key.node
@@ -85,7 +85,6 @@ proptest! {
     #[test]
     fn g7_no_theft_an_owner_ends_by_the_word_of_its_node(steps in sequences(20..60_usize)) {
         judge_each(&steps, |scene| {
-            let version = scene.before.cluster().version;
             for (key, held) in allocations(scene.before) {
                 match scene.after.allocation(&key) {
                     Some(still) => {
@@ -93,7 +92,7 @@ proptest! {
                         assert!(still.addresses.starts_with(&held.addresses), "{key}");
                         assert_eq!(own(&still), own(&held), "{key}");
                     }
-                    None => assert!(ends(scene.command, &key, &held, version), "{key} was ended"),
+                    None => assert!(ends(scene.command, &key, &held), "{key} was ended"),
                 }
             }
         })?;

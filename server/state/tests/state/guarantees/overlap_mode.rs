@@ -48,11 +48,11 @@ fn held_under_the_other_setting(state: &State, pool: &PoolKey, cidr: IpNet) -> V
 /// The addresses that are not new: those of the older sandbox that an allocation replaces, and those
 /// of the other launcher pods of its virtual machine.
 fn had_before(scene: &Scene<'_>, new: &Allocation) -> BTreeSet<(String, IpAddr)> {
-    let (ours, version) = ((&new.attachment, &new.pod), scene.before.cluster().version);
+    let ours = (&new.attachment, &new.pod);
     allocations(scene.before)
         .into_iter()
         .filter(|(key, held)| {
-            scene.after.allocation(key).is_none() || are_one_vm(ours, (key, &held.pod), version)
+            scene.after.allocation(key).is_none() || are_one_vm(ours, (key, &held.pod))
         })
         .flat_map(|(_, held)| held.addresses.clone())
         .map(|given| (given.pool.space, given.address.addr()))
@@ -84,11 +84,10 @@ fn refusal_has_a_reason(scene: &Scene<'_>, ask: &Allocate) {
     };
     // The addresses of an older sandbox may pass to another launcher pod.
     let may_pass = |held: &Arc<Allocation>| {
-        let version = scene.before.cluster().version;
         let is_heir = |other: &Arc<Allocation>| {
-            are_one_vm((&held.attachment, &held.pod), (&other.attachment, &other.pod), version)
+            are_one_vm((&held.attachment, &held.pod), (&other.attachment, &other.pod))
         };
-        version >= 3 && others.iter().any(is_heir)
+        others.iter().any(is_heir)
     };
     let passed = if older.iter().any(may_pass) { count(&older) } else { 0 };
     assert!((count(&others).max(1)..=count(&others) + passed).contains(allocated), "{pool}");

@@ -64,7 +64,6 @@ enum Action {
     Finish,
     BackUp,
     Restore,
-    Upgrade,
     /// Another leader has loaded the state from its records.
     Reload,
 }
@@ -93,7 +92,6 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
         4 => Just(Action::Finish),
         2 => Just(Action::BackUp),
         2 => Just(Action::Restore),
-        3 => Just(Action::Upgrade),
         1 => Just(Action::Reload),
     ];
     vec(action, 20..200)
@@ -130,13 +128,12 @@ struct World {
 }
 
 impl World {
-    fn run(version: u32, actions: &[Action]) -> Reached {
-        let (state, backup) = (state_of(version), state_of(version));
+    fn run(actions: &[Action]) -> Reached {
+        let (state, backup) = (state_of(VERSION), state_of(VERSION));
         let (running, left, shown, reached) = Default::default();
         let mut world =
             World { state, backup, running, left, shown, epoch: 1, serial: 100, reached };
         actions.iter().for_each(|action| world.act(*action));
-        world.act(Action::Upgrade);
         for action in [Action::Accept, Action::Report, Action::Collect] {
             (0..NODES).for_each(|index| world.act(action(index)));
         }
@@ -177,15 +174,6 @@ impl World {
                 self.end_protection(|_| true);
                 self.shown.clear();
             }
-            Action::Upgrade => {
-                if self.state.cluster().recovering.is_some() && !self.is_upgraded() {
-                    self.reached.insert("upgrade in a recovery");
-                }
-                // Earlier versions do not mark the fence of a forced release, so it holds for ten minutes.
-                for _ in 0..if self.is_upgraded() { 0 } else { 10 } {
-                    drop(self.say(&Command::RaiseVersion(VERSION)));
-                }
-            }
             Action::Reload => {
                 self.state = State::from_records(self.state.records()).expect("its own records")
             }
@@ -218,10 +206,6 @@ impl World {
             }
             outcome => outcome,
         }
-    }
-
-    fn is_upgraded(&self) -> bool {
-        self.state.cluster().version == VERSION
     }
 
     fn end_protection(&mut self, is_affected: impl Fn(&Container) -> bool) {
@@ -275,7 +259,7 @@ impl World {
         }
         assert_eq!(self.protected_rival(user, got), None, "G17: {user:?} got {got}");
         self.running.retain(|it| it.user != user || matches!(user, User::Vm(_)));
-        self.running.push(Container { user, answer, is_protected: self.is_upgraded() });
+        self.running.push(Container { user, answer, is_protected: true });
     }
 
     fn protected_rival(&self, user: User, of: IpAddr) -> Option<User> {
@@ -336,10 +320,7 @@ impl World {
         let free = addresses.iter().filter(|it| self.state.holds(SPACE, **it).next().is_none());
         let free = Vec::from_iter(free.map(|it| (*it, node(index))));
         let (incarnation, owners) = (self.state.cluster().incarnation.clone(), self.stored());
-        if self.is_upgraded()
-            && self
-                .say(&Command::SkipSilentNode { incarnation, node: node(index), addresses })
-                .is_ok()
+        if self.say(&Command::SkipSilentNode { incarnation, node: node(index), addresses }).is_ok()
             && self.state.is_unreported(&node(index))
         {
             self.shown.extend(free);
@@ -375,15 +356,12 @@ impl World {
         };
         if self.state.needs(&report) {
             let outcome = self.say(&Command::Report(report));
-            assert!(outcome.is_ok() || !self.is_upgraded(), "{outcome:?}");
+            assert!(outcome.is_ok(), "{outcome:?}");
         }
     }
 
     fn report(&mut self, index: u8) {
         self.send_report(index, true);
-        if !self.is_upgraded() {
-            return;
-        }
         for one in self.running.iter_mut().filter(|it| it.answer.attachment.node == node(index)) {
             let stored = self.state.allocation(&one.answer.attachment);
             assert_eq!(
@@ -431,8 +409,8 @@ proptest! {
     #![proptest_config(config(CASES * 2))]
 
     #[test]
-    fn g17_no_unrelated_pod_gets_a_recorded_address_whatever_the_operator_does(version in 2..=VERSION, all in actions()) {
-        judged(|| drop(World::run(version, &all)))?;
+    fn g17_no_unrelated_pod_gets_a_recorded_address_whatever_the_operator_does(all in actions()) {
+        judged(|| drop(World::run(&all)))?;
     }
 }
 
@@ -440,8 +418,8 @@ proptest! {
 fn each_kind_of_add_meets_a_recorded_rival_in_a_recovery_and_after_it() {
     let (mut runner, mut reached) = (TestRunner::deterministic(), Reached::new());
     for _ in 0..1_000 {
-        reached.extend(World::run(3, &actions().new_tree(&mut runner).unwrap().current()));
-        if reached.len() == 9 {
+        reached.extend(World::run(&actions().new_tree(&mut runner).unwrap().current()));
+        if reached.len() == 8 {
             return;
         }
     }

@@ -14,7 +14,7 @@ use quorate_state::command::{
 };
 use quorate_state::record::{Allocation, Assigned, Basis};
 use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp};
-use quorate_state::{At, Done, Hold, OtherSources, Outcome, Refusal, State};
+use quorate_state::{At, Done, OtherSources, Outcome, Refusal, State};
 
 use super::{CASES, allocations, judge_each, watch};
 use crate::properties::config;
@@ -127,7 +127,7 @@ fn backup_and_end(steps: &[Step], stored_after: usize, settings_only: bool) -> (
             stored = scene.after.clone();
         }
     });
-    if settings_only && stored.cluster().version >= 4 {
+    if settings_only {
         stored = crate::settings_of(&stored);
     }
     (stored, reality)
@@ -135,12 +135,8 @@ fn backup_and_end(steps: &[Step], stored_after: usize, settings_only: bool) -> (
 
 /// Restores the backup, and lets the nodes report what lives in reality.
 fn judge((stored, reality): (State, State), order: &[u8]) {
-    let mut living: Vec<ReportedAttachment> =
+    let living: Vec<ReportedAttachment> =
         allocations(&reality).iter().map(|(_, held)| record(held)).collect();
-    if stored.cluster().version < 3 {
-        // The server leaves them out.
-        living.iter_mut().for_each(|record| record.kept.clear());
-    }
     let places: BTreeSet<(String, IpAddr)> = living
         .iter()
         .flat_map(|record| record.addresses.iter().chain(record.kept.iter().map(|(one, _)| one)))
@@ -161,22 +157,9 @@ fn judge((stored, reality): (State, State), order: &[u8]) {
     for record in &living {
         for ReportedAddress { space, address } in &record.addresses {
             let mut owners = restored.state.owners_of(space, address.addr());
-            if owners.any(|owner| owner.unpack().attachment == record.attachment) {
-                continue;
-            }
-            // The address was a gateway in the backup, or the backup is of a version in which these
-            // launcher pods do not share. Then the address is reserved.
-            let status = restored.state.hold(space, address.addr());
-            let mut sharers = reality.owners_of(space, address.addr()).map(|owner| owner.unpack());
-            let cannot_share = sharers.any(|one| {
-                let (ours, theirs) =
-                    ((&record.attachment, &record.pod), (&one.attachment, &one.pod));
-                ours.0 != theirs.0 && !names::are_one_vm(ours, theirs, stored.cluster().version)
-            });
             assert!(
-                (cannot_share || !matches!(status, Some(Hold::Owned(_))))
-                    && restored.state.reservation_of(space, address.addr()).is_some(),
-                "{address} of {space} is {status:?}, and {record:?} was reported"
+                owners.any(|owner| owner.unpack().attachment == record.attachment),
+                "{address} of {space} is not recorded for {record:?}"
             );
         }
     }
@@ -222,9 +205,6 @@ proptest! {
         judged(|| {
             let (older, _) = backup_and_end(&steps, older_after, false);
             let (whole, reality) = backup_and_end(&steps, older_after + later, false);
-            if whole.cluster().version < 4 {
-                return;
-            }
             let mut merged = crate::settings_of(&whole);
             let others = OtherSources { addresses: Some(&older), unfinished: Vec::new() };
             merged.restore("merged", "merged", Basis::default(), &others);

@@ -42,7 +42,6 @@ fn judge(scene: &Scene<'_>) {
     else {
         return;
     };
-    let version = scene.after.cluster().version;
     let had: Vec<IpAddr> = allocation.own().map(|one| one.address.addr()).collect();
     let mut next = Allocate { requested: Vec::new(), live_migration: true, ..Allocate::clone(ask) };
     // Limits can keep an address on its node.
@@ -55,7 +54,7 @@ fn judge(scene: &Scene<'_>) {
     }
     next.pod.uid = "another".to_owned();
     let mut state = scene.after.clone();
-    if are_one_vm((&ask.attachment, &ask.pod), (&next.attachment, &next.pod), version) {
+    if are_one_vm((&ask.attachment, &ask.pod), (&next.attachment, &next.pod)) {
         assert_eq!(after(1, &mut state, &add(&next)), had, "the target of a migration");
         after(1, &mut state, &del(ask));
         for one in allocation.own() {
@@ -76,7 +75,7 @@ fn judge(scene: &Scene<'_>) {
             .iter()
             .any(|one| ask.routers.contains(one) || may_belong_to_network(&state, ask, *one))
         && ask.slots.iter().all(|slot| slot.space.is_none() && slot.choices.len() == 1);
-    if is_plain && had.len() == 1 && returns_as(&ask.pod, version).is_some() {
+    if is_plain && had.len() == 1 && returns_as(&ask.pod).is_some() {
         after(1, &mut state, &del(ask));
         assert_eq!(after(WAIT_MS - 1, &mut state, &add(&next)), had, "a pod that returns");
     }

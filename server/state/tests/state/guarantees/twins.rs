@@ -108,7 +108,7 @@ fn end(boot: usize, container: &str, stamp: Stamp, spooled: bool) -> Release {
 
 impl Twins {
     fn new() -> Twins {
-        Twins {
+        let mut twins = Twins {
             state: State::new(),
             model: Model::default(),
             revision: 0,
@@ -117,7 +117,9 @@ impl Twins {
             waiting: Vec::new(),
             ends: BTreeMap::new(),
             called: BTreeSet::new(),
-        }
+        };
+        drop(twins.carry_out(&Command::RaiseVersion(quorate_state::VERSION)));
+        twins
     }
 
     fn now(&self, boot: usize) -> Stamp {

@@ -21,8 +21,7 @@ fn assert_one_owner_each(state: &State) {
                     .iter()
                     .any(|b| a.pool.space == b.pool.space && a.address.addr() == b.address.addr())
             });
-            let is_one =
-                are_one_vm((key, &one.pod), (other_key, &other.pod), state.cluster().version);
+            let is_one = are_one_vm((key, &one.pod), (other_key, &other.pod));
             assert!(common.is_none() || is_one, "{key} and {other_key} have {common:?}");
         }
     }

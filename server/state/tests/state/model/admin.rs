@@ -48,11 +48,9 @@ impl Model {
         (spec.placement.node_selector, spec.placement.priority) =
             (selection.node_selector.clone(), selection.priority);
         spec.placement.former_name.clone_from(&selection.former_name);
-        let moves = self.version >= 4
-            && declared.moved_from == Some(pool.spec.cidr)
-            && spec.cidr != pool.spec.cidr;
+        let moves = declared.moved_from == Some(pool.spec.cidr) && spec.cidr != pool.spec.cidr;
         if spec.cidr != pool.spec.cidr && !moves {
-            if self.version < 2 || !spec.cidr.contains(&pool.spec.cidr) {
+            if !spec.cidr.contains(&pool.spec.cidr) {
                 return Err(Kind::PoolImmutable);
             }
             self.check_own_spaces(&spec)?;
@@ -95,9 +93,8 @@ impl Model {
     pub(super) fn check_pool(&self, spec: &PoolSpec) -> Result<(), Kind> {
         Bounds::of(spec).addresses()?;
         if let Some(gateway) = spec.gateway {
-            let is_router_of_link = self.version >= 2
-                && !spec.cidr.addr().is_ipv4()
-                && gateway.to_string().starts_with("fe80:");
+            let is_router_of_link =
+                !spec.cidr.addr().is_ipv4() && gateway.to_string().starts_with("fe80:");
             if !spec.cidr.contains(&gateway) && !is_router_of_link {
                 return Err(Kind::BadRange);
             }
@@ -105,7 +102,7 @@ impl Model {
                 return Err(Kind::GatewayInUse(gateway));
             }
         }
-        // A next hop that the pool already had may be in use since before version 2.
+        // A next hop that the pool already had may be in use.
         let was =
             |hop: IpAddr| self.pools.get(&spec.key).is_some_and(|old| is_next_hop(&old.spec, hop));
         let mut hops: Vec<IpAddr> =
@@ -114,7 +111,7 @@ impl Model {
         let held = hops.into_iter().find(|hop| {
             is_next_hop(spec, *hop) && !was(*hop) && self.owner(&spec.key.space, *hop).is_some()
         });
-        match held.filter(|_| self.version >= 2) {
+        match held {
             Some(hop) => Err(Kind::GatewayInUse(hop)),
             None => Ok(()),
         }
@@ -123,7 +120,7 @@ impl Model {
     pub(super) fn delete_pool(&mut self, key: &PoolKey) -> Result<Expected, Kind> {
         let pool = self.pools.get(key).ok_or(Kind::PoolNotFound(key.clone()))?;
         let offered = self.offered(&pool.spec);
-        if self.version >= 3 && offered.iter().any(|one| self.owner(&key.space, *one).is_some()) {
+        if offered.iter().any(|one| self.owner(&key.space, *one).is_some()) {
             return Err(Kind::PoolInUse);
         }
         let subnets = self.members(key).into_iter().map(|subnet| subnet.key.clone());

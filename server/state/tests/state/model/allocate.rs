@@ -221,7 +221,7 @@ impl Model {
     /// The launcher pods of the same virtual machine, the last one changed first.
     pub(super) fn launchers(&self, of: &AttachmentKey, pod: &Pod) -> Vec<&AttachmentKey> {
         let mut all: Vec<_> = self.holdings.iter().collect();
-        all.retain(|(key, held)| are_one_vm((of, pod), (key, &held.pod), self.version));
+        all.retain(|(key, held)| are_one_vm((of, pod), (key, &held.pod)));
         all.sort_by_key(|(_, held)| held.revision);
         all.into_iter().rev().map(|(key, _)| key).collect()
     }
@@ -324,7 +324,7 @@ impl Model {
         let kept = self.reservation(space, address);
         !self.is_router(request, space, address)
             && !request.taken.iter().flatten().any(|(taken, _)| *taken == address)
-            && kept.is_none_or(|r| fits(r.identity.as_deref(), &request.ask.pod, self.version))
+            && kept.is_none_or(|r| fits(r.identity.as_deref(), &request.ask.pod))
     }
 
     fn is_free(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {
@@ -365,7 +365,7 @@ impl Model {
 
     fn pick_waiting(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
         let ask = request.ask;
-        let identity = returns_as(&ask.pod, self.version)?;
+        let identity = returns_as(&ask.pod)?;
         let launchers = self.launchers(&ask.attachment, &ask.pod);
         if !ask.live_migration && launchers.iter().any(|key| is_namesake(key, &ask.attachment)) {
             return None;
@@ -471,8 +471,7 @@ impl Model {
             });
             is_own.push(moved || self.is_meant_for(ask, &choice.pool.space, address));
             let rest = self.resting.remove(&(choice.pool.space.clone(), address));
-            has_returned |= self.version >= 3
-                && ask.pod.name == "web-0"
+            has_returned |= ask.pod.name == "web-0"
                 && rest.is_some_and(|rest| rest.waits_for == Some("c/ns/web-0"));
             if let Some(spec) = choice.to_make.clone()
                 && (self.parent(&spec).is_some() || !self.pools.contains_key(&spec.key))

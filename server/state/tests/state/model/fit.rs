@@ -72,17 +72,13 @@ impl Model {
         Ok(())
     }
 
-    /// From version 4 on, names without a pool do not count, unless the slot has nothing else.
+    /// Names without a pool do not count, unless the slot has nothing else.
     pub(super) fn counted<'a>(&self, ask: &Allocate, slot: &'a Slot) -> Vec<&'a PoolChoice> {
         let exists = |it: &&PoolChoice| {
             !matches!(self.offers(space_of(ask, slot), it, ask), Err(Kind::PoolNotFound(_)))
         };
         let existing = Vec::from_iter(slot.choices.iter().filter(exists));
-        if self.version < 4 || existing.is_empty() {
-            slot.choices.iter().collect()
-        } else {
-            existing
-        }
+        if existing.is_empty() { slot.choices.iter().collect() } else { existing }
     }
 
     pub(super) fn offers(
@@ -120,9 +116,8 @@ impl Model {
                 return Err(No::Waits);
             }
             let choice = self.offer(spec, ask)?;
-            let equals = members.iter().filter(|it| {
-                self.version >= 4 && choice.to_make.is_some() && score(it) == score(spec)
-            });
+            let equals =
+                members.iter().filter(|it| choice.to_make.is_some() && score(it) == score(spec));
             let own = equals
                 .flat_map(|it| self.members(&it.key))
                 .filter(|it| it.placement.nodes.contains(node));

@@ -1,16 +1,14 @@
-//! Version 3: the addresses that launcher pods keep for their guest.
+//! The addresses that launcher pods keep for their guest.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_state::command::Allocate;
-use quorate_state::record::Rank;
 use quorate_state::types::{AttachmentKey, Kept, Pod};
 
 use super::allocate::space_of;
 use super::{Given, Holding, Model};
-use crate::sequence::names::returns_as;
 
 /// Whether two attachments have the same network and interface name.
 pub(super) fn is_namesake(one: &AttachmentKey, other: &AttachmentKey) -> bool {
@@ -54,11 +52,7 @@ impl Model {
     /// The attachments of the other launcher pods, the last one changed first.
     pub(super) fn other_pods(&self, of: &AttachmentKey, pod: &Pod) -> Vec<&AttachmentKey> {
         let mut all = self.launchers(of, pod);
-        all.retain(|key| {
-            self.version >= 3
-                && !is_one_container(key, of)
-                && self.holdings[*key].pod.uid != pod.uid
-        });
+        all.retain(|key| !is_one_container(key, of) && self.holdings[*key].pod.uid != pod.uid);
         all
     }
 
@@ -76,9 +70,6 @@ impl Model {
     /// The interfaces whose addresses a request may share, the best one first.
     pub(super) fn counterparts(&self, ask: &Allocate) -> Vec<&AttachmentKey> {
         let new = &ask.attachment;
-        if self.version < 3 {
-            return self.launchers(new, &ask.pod);
-        }
         let others = self.other_pods(new, &ask.pod);
         let mut open = others.clone();
         open.retain(|key| {
@@ -165,40 +156,5 @@ impl Model {
         let Some(heir) = heirs.iter().find(is_near).or(heirs.first()) else { return false };
         self.holdings.get_mut(heir).expect("it is held").given.push(given);
         true
-    }
-
-    /// At the upgrade, addresses that wait for a virtual machine go to its launcher pods, or get the
-    /// highest rank.
-    pub(super) fn upgrade_resting(&mut self) {
-        let mut waiting = Vec::from_iter(self.resting.clone());
-        waiting.retain(|(_, rest)| rest.waits_for.is_some_and(|name| name.contains("launcher")));
-        waiting.sort_by_key(|((space, address), rest)| {
-            let newest_first = u64::MAX - rest.released;
-            (space.clone(), address.is_ipv6(), rest.attachment.ifname.clone(), newest_first)
-        });
-        for (place, rest) in waiting {
-            let (space, address) = (place.0.as_str(), place.1);
-            let mut heirs = Vec::from_iter(self.holdings.keys().cloned());
-            heirs.retain(|key| returns_as(&self.holdings[key].pod, 3) == rest.waits_for);
-            heirs.sort_by_key(|key| self.holdings[key].revision);
-            heirs.reverse();
-            let specs = self.pools.values().map(|pool| &pool.spec);
-            let specs: Vec<_> = specs.filter(|spec| spec.key.space == space).collect();
-            if specs.iter().any(|spec| spec.gateway == Some(address) && !spec.allocate_gateway) {
-                heirs.clear();
-            }
-            let pool = specs.iter().find(|spec| spec.cidr.contains(&address)).expect("it rests");
-            let given = Given {
-                address,
-                prefix_len: pool.cidr.prefix_len(),
-                pool: pool.key.clone(),
-                routers: BTreeSet::new(),
-                kept: Some(Kept::Guest),
-            };
-            self.resting.remove(&place);
-            if !self.keep(heirs, given) {
-                self.resting.insert(place, super::Resting { rank: Rank::Named, ..rest });
-            }
-        }
     }
 }

@@ -116,19 +116,13 @@ const EPOCH_STEP: u64 = 1_000_000;
 
 impl NodeFacts {
     /// Makes a stamp comparable: stamps of the same boot are compared by time alone.
-    fn stand(
-        &mut self,
-        stamp: Stamp,
-        boot: &str,
-        spooled: bool,
-        version: u32,
-    ) -> Result<Stamp, Kind> {
+    fn stand(&mut self, stamp: Stamp, boot: &str, spooled: bool) -> Result<Stamp, Kind> {
         if stamp.epoch > self.epoch + EPOCH_STEP {
             return Err(Kind::BadRange);
         }
         let unsaid = boot.is_empty() && self.first <= stamp.epoch && stamp.epoch <= self.epoch;
         // A boot that started over refuses what it had sent before.
-        let before = version >= 2 && boot == self.boot && stamp.epoch < self.first;
+        let before = boot == self.boot && stamp.epoch < self.first;
         let over = !spooled && (stamp.epoch <= self.retired || before);
         if !over && !self.boot.is_empty() && (boot == self.boot || unsaid) {
             self.epoch = self.epoch.max(stamp.epoch);
@@ -160,7 +154,7 @@ impl NodeFacts {
 pub(crate) struct Model {
     pub(crate) clock: u64,
     pub(crate) born: bool,
-    /// Version of the cluster, which decides the rules that apply.
+    /// Version of the cluster.
     pub(crate) version: u32,
     pub(crate) pools: BTreeMap<PoolKey, Pool>,
     pub(crate) holdings: BTreeMap<AttachmentKey, Holding>,
@@ -172,8 +166,6 @@ pub(crate) struct Model {
     pub(crate) nodes: BTreeMap<NodeKey, NodeFacts>,
     pub(crate) labels: BTreeMap<NodeKey, Labels>,
     pub(crate) reservations: Vec<ReservationSpec>,
-    /// The groups that keep the order of version 3.
-    pub(crate) old_orders: BTreeSet<PoolKey>,
 }
 
 impl Model {
@@ -190,7 +182,6 @@ impl Model {
             Ok(expected) => {
                 *self = draft;
                 self.drop_unassigned();
-                self.end_old_orders();
                 self.let_time_pass();
                 expected
             }
@@ -212,7 +203,7 @@ impl Model {
             _ => return Ok(command),
         };
         let facts = self.nodes.entry(node.clone()).or_default();
-        *stamp = facts.stand(*stamp, &boot, spooled, self.version)?;
+        *stamp = facts.stand(*stamp, &boot, spooled)?;
         Ok(command)
     }
 
@@ -241,14 +232,7 @@ impl Model {
                 self.delete_reservation(space, *first, *last)
             }
             Command::RaiseVersion(version) => {
-                let before = self.version;
-                self.version = before.max(*version);
-                if before < 3 && self.version >= 3 {
-                    self.upgrade_resting();
-                }
-                if before < 4 && self.version >= 4 {
-                    self.keep_old_orders();
-                }
+                self.version = self.version.max(*version);
                 Ok(Expected::Version(self.version))
             }
             Command::Initialize { .. } if self.born => Err(Kind::AlreadyInitialized),
@@ -326,12 +310,10 @@ impl Model {
             .collect()
     }
 
-    /// Whether an address is a gateway that must not be assigned. From version 2 on, next hops are
-    /// gateways too, and from version 3 on the routers of allocations.
+    /// Whether an address is a gateway, a next hop or the router of an allocation, and must not be assigned.
     fn is_gateway(&self, space: &str, address: IpAddr) -> bool {
         let mut given = self.holdings.values().flat_map(|holding| &holding.given);
-        if self.version >= 3
-            && given.any(|given| given.pool.space == space && given.routers.contains(&address))
+        if given.any(|given| given.pool.space == space && given.routers.contains(&address))
             && !self.may_be_router_pod(space, address)
         {
             return true;
@@ -339,16 +321,15 @@ impl Model {
         let mut pools = self.pools.values().filter(|pool| pool.spec.key.space == space);
         pools.any(|pool| {
             let is_own = pool.spec.gateway == Some(address) && !pool.spec.allocate_gateway;
-            is_own || self.version >= 2 && is_next_hop(&pool.spec, address)
+            is_own || is_next_hop(&pool.spec, address)
         })
     }
 
-    /// From version 4 on: the unused first and broadcast addresses of the pods' networks, except for those of `cidr` itself.
+    /// The unused first and broadcast addresses of the pods' networks, except for those of `cidr` itself.
     fn inner_ends(&self, space: &str, cidr: IpNet) -> Vec<IpAddr> {
         let given = self.holdings.values().flat_map(|holding| &holding.given);
         let mut ends = Vec::new();
-        for net in given.filter(|it| self.version >= 4 && it.pool.space == space).map(Given::subnet)
-        {
+        for net in given.filter(|it| it.pool.space == space).map(Given::subnet) {
             match net {
                 IpNet::V4(_) if net.prefix_len() <= 30 => {
                     ends.extend([net.network(), net.broadcast()])

@@ -20,8 +20,7 @@ impl Model {
     /// Whether the request gets an address because of who asks.
     pub(super) fn is_meant_for(&self, ask: &Allocate, space: &str, address: IpAddr) -> bool {
         let had_it = self.resting.get(&(space.to_owned(), address)).is_some_and(|rest| {
-            let is_for_name =
-                rest.waits_for.is_some() && rest.waits_for == returns_as(&ask.pod, self.version);
+            let is_for_name = rest.waits_for.is_some() && rest.waits_for == returns_as(&ask.pod);
             match rest.has_answered {
                 true => is_for_name && self.clock < rest.released + REUSE_AFTER_MS * NANOS_A_MS,
                 false => {
@@ -46,14 +45,14 @@ impl Model {
             true => AddressSource::Own,
             false => AddressSource::New,
         };
-        is_own.iter().filter(|_| self.version >= 4).map(source).collect()
+        is_own.iter().map(source).collect()
     }
 
     pub(super) fn answer(&mut self, key: &AttachmentKey, aborted: &Holding, answer: &ProbeAnswer) {
         let ProbeAnswer { space, address, mac, is_new, .. } = answer.clone();
         let Some(given) = aborted.own().find(|it| it.is(&space, address)) else { return };
-        let stays_with_name = !is_new && returns_as(&aborted.pod, self.version).is_some();
-        if self.version < 4 || self.owner(&space, address).is_some() {
+        let stays_with_name = !is_new && returns_as(&aborted.pod).is_some();
+        if self.owner(&space, address).is_some() {
             return;
         }
         self.resting.remove(&(space.clone(), address));

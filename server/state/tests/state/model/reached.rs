@@ -48,7 +48,6 @@ pub(crate) const EVERY_NAME: &[&str] = &[
     "shared under another name",
     "inherited",
     "passed on",
-    "kept at the upgrade",
     "spare again",
     "guest's again",
     "has returned",
@@ -64,7 +63,6 @@ pub(crate) const EVERY_NAME: &[&str] = &[
     "no subnet released",
     "moved",
     "moved back",
-    "old order kept",
 ];
 
 impl Expected {
@@ -104,7 +102,7 @@ impl Model {
     fn how_given(&self, before: &Model, ask: &Allocate, given: &Given) -> &'static str {
         let (space, address) = (&given.pool.space, given.address);
         let resting = before.resting.get(&(space.clone(), address));
-        let identity = returns_as(&ask.pod, self.version);
+        let identity = returns_as(&ask.pod);
         let mut held = before.holdings.values().flat_map(|holding| &holding.given);
         let kept = held.find(|held| held.is(space, address)).and_then(|held| held.kept);
         let is_renamed =
@@ -134,14 +132,13 @@ impl Model {
         }
     }
 
-    /// The rules of version 3 that any command can meet.
+    /// The rules that any command can meet.
     pub(crate) fn side_effects(&self, before: &Model, command: &Command) -> Vec<&'static str> {
         let mut found = Vec::new();
         for (key, was) in &before.holdings {
             let now = self.holdings.get(key);
             let has_more = now.is_some_and(|now| now.given.len() > was.given.len());
             found.extend(match command {
-                Command::RaiseVersion(_) if has_more => Some("kept at the upgrade"),
                 _ if has_more => Some("passed on"),
                 Command::Collect(_) if now.is_none() && was.machine_id.is_empty() => {
                     Some("collected by boot")
@@ -149,7 +146,6 @@ impl Model {
                 _ => was.has_returned.then_some("has returned"),
             });
         }
-        found.extend((!self.old_orders.is_empty()).then_some("old order kept"));
         for key in
             self.pools.keys().filter(|key| !self.pools[key].spec.placement.former_name.is_empty())
         {

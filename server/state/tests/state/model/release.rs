@@ -68,7 +68,7 @@ impl Model {
                     h.revision == *revision
                         && h.latest <= ask.stamp
                         && match h.machine_id.as_str() {
-                            "" => self.version >= 3 && h.boot_id == ask.boot_id,
+                            "" => h.boot_id == ask.boot_id,
                             id => id == ask.machine_id,
                         }
                 });
@@ -124,9 +124,9 @@ impl Model {
             {
                 continue;
             }
-            let waits_for = returns_as(&holding.pod, self.version).filter(|_| given.kept.is_none());
+            let waits_for = returns_as(&holding.pod).filter(|_| given.kept.is_none());
             let rank = match holding.pod.name.as_str() {
-                _ if self.version < 3 || waits_for.is_none() => Rank::Unproven,
+                _ if waits_for.is_none() => Rank::Unproven,
                 "web-0" if holding.has_returned => Rank::Returned,
                 "web-0" => Rank::Unproven,
                 _ => Rank::Named,

@@ -111,14 +111,11 @@ impl Model {
 
     pub(super) fn next_subnet(&self, parent: &PoolSpec, ask: &Allocate) -> Option<PoolSpec> {
         let space = &parent.key.space;
-        let is_for_pod =
-            |it: &ReservationSpec| fits(it.identity.as_deref(), &ask.pod, self.version);
+        let is_for_pod = |it: &ReservationSpec| fits(it.identity.as_deref(), &ask.pod);
         let is_used = |address: &IpAddr| {
             let in_pool =
                 |it: &&PoolSpec| it.cidr.contains(address) && !it.cidr.contains(&parent.cidr);
-            self.owner(space, *address).is_some()
-                || self.version < 4 && self.reservation(space, *address).is_some()
-                || self.specs(space).iter().any(in_pool)
+            self.owner(space, *address).is_some() || self.specs(space).iter().any(in_pool)
         };
         let mut gives = capacity_of_parent(parent);
         gives.retain(|it| {
@@ -134,11 +131,8 @@ impl Model {
                     .reservation(space, *address)
                     .is_some_and(|it| it.identity.is_some() && !is_for_pod(it))
         };
-        let mut wishes = Vec::new();
-        if self.version >= 4 {
-            free.sort_by_key(|net| addresses_of(*net).iter().any(is_kept));
-            wishes = self.wishes(parent, ask);
-        }
+        free.sort_by_key(|net| addresses_of(*net).iter().any(is_kept));
+        let wishes = self.wishes(parent, ask);
         let wished = |(first, last): &(IpAddr, IpAddr)| {
             free.iter().find(|net| *first <= net.broadcast() && net.network() <= *last)
         };
@@ -149,12 +143,13 @@ impl Model {
     /// The ranges that are reserved for a pod, and then the address that it has released last.
     fn wishes(&self, parent: &PoolSpec, ask: &Allocate) -> Vec<(IpAddr, IpAddr)> {
         let space = &parent.key.space;
-        let reserved = self.reservations.iter().filter(|it| {
-            it.space == *space && fits(it.identity.as_deref(), &ask.pod, self.version)
-        });
+        let reserved = self
+            .reservations
+            .iter()
+            .filter(|it| it.space == *space && fits(it.identity.as_deref(), &ask.pod));
         let mut wishes = Vec::from_iter(reserved.map(|it| (it.first, it.last)));
         wishes.sort_unstable();
-        let identity = returns_as(&ask.pod, self.version);
+        let identity = returns_as(&ask.pod);
         let waiting = self.resting.iter().filter(|((of, address), rest)| {
             of == space
                 && address.is_ipv4() == parent.cidr.addr().is_ipv4()
@@ -360,7 +355,7 @@ impl Model {
             && per_node.gateway_index.is_none_or(|index| usable.contains(&index))
             && per_node.exclude.iter().all(|(first, last)| first <= last && *last < size)
             && !capacity_of_parent(&PoolSpec { exclude: Vec::new(), ..spec.clone() }).is_empty()
-            && (!needs_own_gateways(spec) || self.version >= 4 && !per_node.assign)
+            && (!needs_own_gateways(spec) || !per_node.assign)
             && self.members(&spec.key).iter().all(|it| is_place(spec, it.cidr))
             && (self.members(&spec.key).is_empty()
                 || self.pools.get(&spec.key).is_some_and(|old| fixed(&old.spec) == fixed(spec)))

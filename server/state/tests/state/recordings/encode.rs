@@ -328,7 +328,6 @@ fn record(one: &ReportedAttachment) -> v1::Claim {
         gone: one.gone,
         running: one.running,
         imported: one.imported,
-        cluster_version: one.cluster_version,
         addresses: addresses,
         spaces: spaces,
         kept: kept,

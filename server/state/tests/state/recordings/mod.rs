@@ -1,14 +1,15 @@
 //! Sequences of commands from the generators, with what a release decided at each cluster version.
 //!
-//! Replicas of two releases apply one log, so these decisions must never change. **If a test here fails, mend the code.**
-//! A new decision needs a `Rule` of the next cluster version.
+//! Replicas of two releases apply one log, and stored logs are replayed, so these decisions must never change. **If a test here fails, mend the code.**
+//! A new decision must wait for the next cluster version.
 //!
 //! The commands are stored as log entries, so they depend neither on the generators nor on the types of the state.
 //!
-//! Reading order: here, [`replay`], [`answer`]. [`tape`] and [`encode`] run only in `scripts/record.sh`.
+//! Reading order: here, [`replay`], [`leader`], [`answer`]. [`tape`] and [`encode`] run only in `scripts/record.sh`.
 
 mod answer;
 mod encode;
+mod leader;
 mod replay;
 mod tape;
 

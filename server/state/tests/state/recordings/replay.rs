@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_proto::storage::v1::{self as storage, command::Command as Message};
-use quorate_server::codec::{self, batch};
+use quorate_server::codec;
 use quorate_state::{At, Command, State};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Sequence, answer};
+use super::{Sequence, answer, leader};
 
 /// Returns a line such as `version:3f allocated:a0 FENCED:17 - HASH DIGEST`.
 ///
@@ -26,7 +26,7 @@ pub(super) fn run(Sequence { steps }: &Sequence, version: u32) -> String {
         if let Some(earlier) = step.back_to {
             state = State::from_records(copies[&earlier].clone()).expect("its own records");
         }
-        if step.settings_only && state.cluster().version >= batch::FOURTH {
+        if step.settings_only && state.cluster().version >= 4 {
             state = crate::settings_of(&state);
         }
         if let Some(restore) = &step.restore {
@@ -74,8 +74,8 @@ fn proposed(mut entry: storage::Command, present: u32, supported: u32) -> Option
             *version = supported.min(*version);
         }
         message => {
-            batch::drop_newer_fields(message, present);
-            if batch::version_of(&entry) > present {
+            leader::drop_newer_fields(message, present);
+            if leader::version_of(&entry) > present {
                 return None;
             }
         }

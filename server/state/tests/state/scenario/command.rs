@@ -29,7 +29,7 @@
 //! - `close INCARNATION`, `save`, `load`, `form`: see `sources.rs`.
 //! - `version N`: raise the cluster's version.
 //! - `advance 31s`: let time pass. `restart`: load the state from its records. `new`: start with an
-//!   empty state; with `version=1`, that of a cluster of the first release.
+//!   empty state; with `version=N`, of that cluster version.
 //! - `range CIDR …`, `pools`, `ranges`, `owners`, `address A …`, `node N`, `nodes`, `unreported`, `fences`: queries.
 //!   `revision` is that of the last command.
 //! - `shortage …`: like `allocate`, but prints the advice in the error of a full pool. Only the node
@@ -257,7 +257,7 @@ impl Runner {
             &[
                 "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "running",
                 "begun", "imported", "foreign", "opened", "kept", "spare", "routers", "gateway",
-                "version", "began", "pool",
+                "began", "pool",
             ],
         ]
         .concat();
@@ -283,7 +283,6 @@ impl Runner {
                     gone: words.has("gone"),
                     running: words.has("running"),
                     imported: words.has("imported"),
-                    cluster_version: parse(&words.text_or("version", "0"))?,
                     addresses: reported(container)?,
                     kept: kept.clone(),
                     routers: words.list("routers")?,

@@ -96,36 +96,29 @@ pub(crate) fn pod(container: u8) -> Pod {
     Pod { namespace: "ns".into(), name: name.into(), uid: uid.into(), identity }
 }
 
-/// The identity of one of these pods, if it returns in a cluster of that version. Written out by
+/// The identity of one of these pods, if it returns. Written out by
 /// hand, so that it does not depend on the rules under test.
-pub(crate) fn returns_as(pod: &Pod, version: u32) -> Option<&'static str> {
+pub(crate) fn returns_as(pod: &Pod) -> Option<&'static str> {
     match pod.name.as_str() {
-        _ if version < 2 || pod.identity.as_deref() == Some("") => None,
+        _ if pod.identity.as_deref() == Some("") => None,
         "web-0" | "mail-5d8f7" => Some("c/ns/web-0"),
         "virt-launcher-vm-bbbbb" | "virt-launcher-vm-ccccc" => Some("c/ns/virt-launcher-vm"),
-        CUT if version >= 3 => Some("c/ns/virt-launcher-vm"),
+        CUT => Some("c/ns/virt-launcher-vm"),
         "virt-launcher-vm2-ddddd" => Some("c/ns/virt-launcher-vm2"),
         _ => None,
     }
 }
 
-/// Whether both are launcher pods of one virtual machine. Below version 3, network and interface must
-/// be the same too.
-pub(crate) fn are_one_vm(
-    one: (&AttachmentKey, &Pod),
-    other: (&AttachmentKey, &Pod),
-    version: u32,
-) -> bool {
-    let vm = returns_as(one.1, version).filter(|name| name.contains("virt-launcher"));
-    vm.is_some()
-        && vm == returns_as(other.1, version)
-        && (version >= 3 || (&one.0.network, &one.0.ifname) == (&other.0.network, &other.0.ifname))
+/// Whether both are launcher pods of one virtual machine.
+pub(crate) fn are_one_vm(one: (&AttachmentKey, &Pod), other: (&AttachmentKey, &Pod)) -> bool {
+    let vm = returns_as(one.1).filter(|name| name.contains("virt-launcher"));
+    vm.is_some() && vm == returns_as(other.1)
 }
 
 /// Whether a reservation with this identity fits the pod.
-pub(crate) fn fits(reserved_for: Option<&str>, pod: &Pod, version: u32) -> bool {
+pub(crate) fn fits(reserved_for: Option<&str>, pod: &Pod) -> bool {
     let Some(name) = reserved_for else { return false };
-    let identity = returns_as(pod, version);
+    let identity = returns_as(pod);
     name == format!("{}/{}", pod.namespace, pod.name)
         || identity == Some(name)
         || identity == Some(&format!("c/{name}"))

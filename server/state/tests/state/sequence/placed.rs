@@ -45,8 +45,7 @@ impl Placing {
     /// `None` if nothing is stored that it could be about.
     pub(super) fn command(&self, state: &State) -> Option<Command> {
         let all: Vec<_> = state.pools(None, None).map(|pool| &pool.spec).collect();
-        let is_newest = state.cluster().version == VERSION;
-        let mut spec = match self.clone() {
+        let spec = match self.clone() {
             Placing::Define(spec) => *spec,
             Placing::Limit(pool, placement) => {
                 PoolSpec { placement, ..(*pick(&all, pool)?).clone() }
@@ -69,10 +68,10 @@ impl Placing {
                 return Some(Command::LabelNode { node: node(index), change });
             }
             Placing::Move(pool, to) => {
-                return moved(state, pool, network(to)).filter(|_| is_newest);
+                return moved(state, pool, network(to));
             }
             Placing::Release(index) => {
-                return is_newest.then(|| Command::ReleaseSubnets(node(index)));
+                return Some(Command::ReleaseSubnets(node(index)));
             }
             Placing::Reserve(first, more, identity) => {
                 let [first, last] = [first, first + more].map(|offset| address(network(4), offset));
@@ -86,10 +85,6 @@ impl Placing {
                 }));
             }
         };
-        if !is_newest {
-            (spec.placement.node_selector, spec.placement.priority, spec.placement.former_name) =
-                Default::default();
-        }
         Some(match state.pool(&spec.key).filter(|old| old.spec.cidr == spec.cidr && !old.inline) {
             Some(_) => Command::UpdatePool { pool: DeclaredPool::from(spec), if_revision: None },
             None if matches!(self, Placing::Limit(..)) => {
@@ -124,8 +119,7 @@ fn moved(state: &State, pool: usize, cidr: IpNet) -> Option<Command> {
         .then_some(Command::UpdatePool { pool, if_revision: None })
 }
 
-/// Sequences of `length` steps in a cluster of the newest version. Some define their first pools before the upgrade to it. All
-/// other actions occur too.
+/// Sequences of `length` steps with limits and subnets. All other actions occur too.
 pub(crate) fn placed(length: impl Into<SizeRange>) -> impl Strategy<Value = Steps> {
     let define = || {
         prop_oneof![3 => rack().boxed(), 2 => parent().boxed(), 1 => parent_in_group().boxed()]
@@ -155,9 +149,9 @@ pub(crate) fn placed(length: impl Into<SizeRange>) -> impl Strategy<Value = Step
         20 => ask_by_name().prop_map(Action::Allocate).boxed(),
         3 => retire,
     ];
-    (3..=VERSION, start, vec(steps_of(all), length)).prop_map(|(first, start, steps)| {
-        let upgrade = |version| vec![at_once(Action::Upgrade { version })];
-        Steps([upgrade(first), start, upgrade(VERSION), steps].concat())
+    (start, vec(steps_of(all), length)).prop_map(|(start, steps)| {
+        let born = vec![at_once(Action::Upgrade { version: VERSION })];
+        Steps([born, start, steps].concat())
     })
 }
 

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use quorate_state::VERSION;
+use quorate_state::{LOWEST_VERSION, VERSION};
 
 use super::names::{CONTAINERS, Who};
 use super::placed::{Placing, placed};
@@ -341,7 +341,7 @@ pub(super) fn action() -> impl Strategy<Value = Action> {
 }
 
 fn version() -> impl Strategy<Value = u32> {
-    prop_oneof![3 => 1..=VERSION, 1 => Just(VERSION)]
+    LOWEST_VERSION..=VERSION
 }
 
 fn who() -> impl Strategy<Value = Who> {

@@ -61,7 +61,7 @@ impl World {
     fn command(&mut self, action: &Action, state: &State) -> Option<Command> {
         match action {
             Action::Nothing => None,
-            Action::Allocate(ask) => Some(self.allocate(ask, state)),
+            Action::Allocate(ask) => Some(self.allocate(ask)),
             Action::Again(earlier) => pick(&self.sent, *earlier).cloned(),
             Action::AgainNewer(earlier) => {
                 let ask = self.earlier_add(*earlier)?;
@@ -236,9 +236,8 @@ impl World {
         Release { attachment, stamp, boot_id: boot(stamp), ..Release::default() }
     }
 
-    fn allocate(&self, ask: &Ask, state: &State) -> Command {
-        // The server leaves it out below version 3.
-        let router = ask.router.filter(|_| state.cluster().version >= 3);
+    fn allocate(&self, ask: &Ask) -> Command {
+        let router = ask.router;
         let attachment = ask.who.key();
         let requested: Vec<IpAddr> =
             ask.requested.iter().map(|(net, offset)| address(network(*net), *offset)).collect();
@@ -260,7 +259,7 @@ impl World {
             boot_id: boot(self.now(&ask.who.key().node.name, ask.stamp)),
             machine_id: machine(ask.machine),
             live_migration: ask.machine != 3,
-            bridge_is_gateway: ask.machine == 2 && state.cluster().version >= 4,
+            bridge_is_gateway: ask.machine == 2,
             // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
             routers: Vec::from_iter(router.map(|(net, offset)| address(network(net), offset))),
@@ -394,11 +393,11 @@ fn update(pool: &Pool, revision: RevisionPick, state: &State) -> Command {
         RevisionPick::True => stored.map(|pool| pool.updated),
         RevisionPick::Other => Some(Revision { index: 1_000_000, position: 1 }),
     };
-    Command::UpdatePool { pool: as_of_first_release(spec), if_revision }
+    Command::UpdatePool { pool: without_optional_fields(spec), if_revision }
 }
 
-/// A definition without the fields that later releases have added.
-fn as_of_first_release(spec: PoolSpec) -> DeclaredPool {
+/// A definition that leaves some stored settings as they are.
+fn without_optional_fields(spec: PoolSpec) -> DeclaredPool {
     let spec = PoolSpec { disabled: false, placement: Placement::default(), ..spec };
     DeclaredPool {
         keeps_disabled: true,
@@ -410,7 +409,7 @@ fn as_of_first_release(spec: PoolSpec) -> DeclaredPool {
 
 fn switch(index: usize, state: &State) -> Option<Command> {
     let all: Vec<_> = state.pools(None, None).collect();
-    let mut spec = pick(&all, index).filter(|_| state.cluster().version >= 2)?.spec.clone();
+    let mut spec = pick(&all, index)?.spec.clone();
     spec.disabled ^= true;
     Some(Command::UpdatePool { pool: spec.into(), if_revision: None })
 }
@@ -419,7 +418,7 @@ fn widen(index: usize, to: u8, state: &State) -> Option<Command> {
     let named: Vec<_> =
         state.pools(None, None).filter(|pool| !pool.spec.key.name.contains('/')).collect();
     let spec = PoolSpec { cidr: network(to), ..pick(&named, index)?.spec.clone() };
-    Some(Command::UpdatePool { pool: as_of_first_release(spec), if_revision: None })
+    Some(Command::UpdatePool { pool: without_optional_fields(spec), if_revision: None })
 }
 
 fn unreserve(index: usize, state: &State) -> Option<Command> {

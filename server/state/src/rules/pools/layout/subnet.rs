@@ -7,15 +7,15 @@ use crate::model::command::PoolSpec;
 use crate::model::outcome::Refusal;
 use crate::model::placement::Placement;
 use crate::model::record::{Allocation, Assigned};
-use crate::model::version::Rule;
+use crate::model::replay::Old;
 use crate::rules::pools::layout::{Layout, invalid};
+use crate::rules::recovery::certainty::Certainty;
 
 impl<'a> Layout<'a> {
     pub(super) fn check_parent(&self, parent: Division<'a>) -> Result<(), Refusal> {
         parent.check()?;
-        if parent.needs_own_gateways() && !self.state.follows(Rule::AllowsOwnGateways) {
-            let problem = "leaves no address for pods beside the gatewayIndex and perNode.exclude. If each subnet has a \
-                           gateway of its own, run `quoratectl cluster upgrade` first";
+        if parent.needs_own_gateways() && self.state.replays(Old::NoOwnGateways) {
+            let problem = "leaves no address for pods beside the gatewayIndex and perNode.exclude";
             return Err(invalid("perNode.prefix", &parent.per_node.prefix, problem));
         }
         let key = &parent.spec.key;
@@ -112,7 +112,7 @@ impl<'a> Layout<'a> {
         // Its parent may have moved, and left it to the pool with the old network.
         let keeps_node = |old: &Placement| {
             old.nodes == placement.nodes
-                && (old.group == placement.group || self.state.follows(Rule::MovesPools))
+                && (old.group == placement.group || !self.state.replays(Old::NoMoves))
         };
         if self
             .state
@@ -139,8 +139,9 @@ impl<'a> Layout<'a> {
             held.address.trunc() == *cidr || cidr.contains(&address) && !is_excluded
         };
         // The pods of a backup may have ended. If they have not, the end of the recovery moves the subnet.
-        let is_user =
-            |owner: &Allocation| self.state.counts_as_running(owner) && owner.own().any(is_inside);
+        let is_user = |owner: &Allocation| {
+            self.state.certainty(owner) > Certainty::Awaited && owner.own().any(is_inside)
+        };
         let users = self.state.nodes_in(&key.space, *cidr, is_user);
         match users.iter().find(|user| *user != node) {
             None => Ok(()),

@@ -5,15 +5,13 @@ use std::sync::Arc;
 
 use quorate_proto::CONFLICT_NOTE;
 
-use crate::index::hold::Hold;
-use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::command::{ReportedAttachment, ReservationSpec};
 use crate::model::conflict::MAX_NOTE;
 use crate::model::number::{Family, number};
-use crate::model::record::{Allocation, Assigned, Reservation};
+use crate::model::record::Reservation;
+use crate::model::replay::Old;
 use crate::model::types::AddressKey;
-use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 
 impl Apply<'_> {
@@ -46,7 +44,7 @@ impl Apply<'_> {
         if spec.note.contains(&used) && spec.identity.is_none() {
             return;
         }
-        if self.state.follows(Rule::NamesPodInConflict) && !pod.name.is_empty() {
+        if !self.state.replays(Old::NoPodInConflict) && !pod.name.is_empty() {
             used += &format!(" (pod {}/{})", pod.namespace, pod.name);
         }
         let before = spec.identity.take().map(|identity| format!("was for {identity}"));
@@ -62,21 +60,5 @@ impl Apply<'_> {
         let key = AddressKey { space: space.to_owned(), address: spec.first };
         let reservation = Reservation::of(spec, self.at.revision);
         self.write(Write::Reservation(key, Some(Arc::new(reservation))));
-    }
-}
-
-impl State {
-    /// An address of a [skipped](State::is_skipped) allocation that is reserved because another pod has reported it. Only that
-    /// pod may be left with it, so an ADD that got it could begin a duplicate. Such a reservation outlasts an upgrade.
-    pub(crate) fn in_old_conflict(&self, allocation: &Allocation) -> Option<IpAddr> {
-        if !self.is_skipped(allocation) {
-            return None;
-        }
-        let is_blocked = |held: &&Assigned| {
-            let address = held.address.addr();
-            let over = self.reservation_of(&held.pool.space, address);
-            matches!(over.map(|over| Hold::reservation(over, address)), Some(Hold::Conflict(_)))
-        };
-        allocation.own().find(is_blocked).map(|held| held.address.addr())
     }
 }

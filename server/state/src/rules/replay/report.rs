@@ -11,10 +11,11 @@ use crate::index::stored::Write;
 use crate::model::command::{NodeReport, ReportedAddress, ReportedAttachment};
 use crate::model::outcome::{Done, EventKind, Outcome};
 use crate::model::record::{Allocation, Assigned, Node};
+use crate::model::replay::Old;
 use crate::model::types::{Kept, Stamp};
-use crate::model::version::Rule;
 use crate::rules::allocate::choice::Pick;
 use crate::rules::apply::Apply;
+use crate::rules::recovery::certainty::Certainty;
 use crate::rules::recovery::status::ReportStatus;
 
 /// What becomes of a reported address.
@@ -101,7 +102,7 @@ impl Apply<'_> {
         } else if let Some(other) = sandbox.filter(|sandbox| sandbox.attachment != *attachment) {
             let is_silent =
                 self.state.report_status(&attachment.node) == Some(ReportStatus::Missing);
-            let counts_as_running = self.state.counts_as_running(&other);
+            let counts_as_running = self.state.certainty(&other) > Certainty::Awaited;
             match (stamp <= other.latest, counts_as_running) {
                 (true, true) => return false,
                 // The newer sandbox may be in the same report, or may have ended since it was
@@ -175,11 +176,11 @@ impl Apply<'_> {
         // The others are of one virtual machine, so the first one decides for all.
         let rivals = owners.take_while(|owner| !self.state.is_same_vm(user, pod, owner));
         let (winners, unreported): (Vec<_>, Vec<_>) =
-            rivals.partition(|rival| self.state.counts_as_running(rival));
+            rivals.partition(|rival| self.state.certainty(rival) > Certainty::Awaited);
         if !winners.is_empty() {
             self.block_address(space, address, record);
             // The unreported launcher pods must still end, or they could pass the address on.
-            if !self.state.follows(Rule::DoubtsSkippedNodes) {
+            if self.state.replays(Old::TrustsSkippedNodes) {
                 return Adoption::Conflict;
             }
         }

@@ -1,10 +1,12 @@
-//! The recovery of cluster versions 1 to 3. A cluster that has not been upgraded follows it, and so does the replay of an old log.
+//! The migration of cluster versions 1 to 3: their recovery, for the replay of an old log, and the raise of their records.
+//! [`Old`](crate::model::replay::Old) lists what else they decided differently.
 //!
 //! **Never change what it decides.** The recordings in `server/state/tests/recordings/` guard it.
 
 mod conflict;
+mod order;
+mod raise;
 mod report;
-mod upgrade;
 
 use std::collections::BTreeMap;
 
@@ -15,6 +17,7 @@ use crate::model::outcome::EventKind;
 use crate::model::record::Allocation;
 use crate::model::types::NodeKey;
 use crate::rules::apply::Apply;
+use crate::rules::recovery::certainty::Certainty;
 
 impl Apply<'_> {
     /// Below version 3, a skip renews the node's allocations as a report does.
@@ -43,7 +46,7 @@ impl Apply<'_> {
             // An imported owner may be alive without a ledger record.
             let outdated = owners
                 .map(Packed::unpack)
-                .filter(|it| !state.counts_as_running(it) && !it.is_foreign());
+                .filter(|it| state.certainty(it) == Certainty::Awaited && !it.is_foreign());
             ended.extend(outdated.map(|owner| (owner.attachment.clone(), owner)));
         }
         for owner in ended.values() {
