@@ -12,8 +12,8 @@ pub const INTERNAL: &str = "INTERNAL";
 
 /// No pool of a slot is for the node and the namespace of an ADD.
 ///
-/// In an `ErrorInfo`, this is the metadata [`CAUSE`] of the reason [`Reason::PoolExhausted`]. Earlier releases cannot tell
-/// what a new reason proves: their plugins would retry until their time is up. Messages, metrics and the log of changes
+/// In an `ErrorInfo`, this is the metadata [`CAUSE`] of the reason [`Reason::PoolExhausted`]. A client cannot tell
+/// what a reason that it does not know proves, and would retry until its time is up. Messages, metrics and the log of changes
 /// have it in place of that reason.
 pub const NO_POOL_FITS: &str = "NO_POOL_FITS";
 /// The reason of an ADD that the plugin has given up, because a device has answered its probe. No call fails with it.

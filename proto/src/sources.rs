@@ -9,12 +9,12 @@ pub const MAX_BACKUPS: usize = 2;
 /// Length of an origin.
 const ORIGIN: usize = 8;
 
-/// The number with which an incarnation begins from cluster version 4 on. Later ones have a higher one.
+/// The number with which an incarnation begins, unless it is of old data. Later ones have a higher one.
 pub fn serial(incarnation: &str) -> Option<u64> {
     incarnation.split_once('-')?.0.parse().ok()
 }
 
-/// The part of an incarnation that names its installation. From cluster version 4 on, a recovery keeps the origin of its data.
+/// The part of an incarnation that names its installation. A recovery keeps the origin of its data.
 pub fn origin(incarnation: &str) -> &str {
     incarnation.split('-').nth(1).or(incarnation.get(..ORIGIN)).unwrap_or(incarnation)
 }
@@ -75,7 +75,7 @@ fn newest(
     points.reduce(|best, next| if is_later(&next.1, &best.1) { next } else { best })
 }
 
-/// Two incarnations of earlier versions have no order, so neither is later.
+/// Two incarnations of old data have no order, so neither is later.
 fn is_later(one: &Option<Point>, other: &Option<Point>) -> bool {
     let (Some(one), Some(other)) = (one, other) else { return one.is_some() };
     if one.incarnation != other.incarnation {

@@ -1,8 +1,8 @@
 //! Makes incarnations, and orders them (docs/develop/semantics.md#going-back-in-time).
 //!
-//! From cluster version 4 on, an incarnation is `SERIAL-ORIGIN-RANDOM`. The serial is the wall clock in milliseconds, or one more than
+//! An incarnation is `SERIAL-ORIGIN-RANDOM`. The serial is the wall clock in milliseconds, or one more than
 //! that of an earlier incarnation if that is higher. So a wrong clock costs at most one more recovery. The origin is the same for all
-//! incarnations that go back to one `cluster init`. Earlier versions have a random id, whose first letters count as its origin.
+//! incarnations that go back to one `cluster init`. Old data has a random id, whose first letters count as its origin.
 
 use std::cmp::Ordering;
 
@@ -11,21 +11,16 @@ use quorate_proto::sources::origin;
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 
-use crate::codec::batch::FOURTH;
 use crate::raft::membership::bootstrap::random_id;
 use crate::runtime::Runtime;
 
 /// How far a serial may be ahead of the clock: a century. A made-up one must not use up all serials.
 const MAX_AHEAD_MS: u64 = 100 * 366 * 86_400_000;
 
-/// A new incarnation for a cluster of this version, later than all the `earlier` ones. It has the origin of the first of them.
-pub(crate) fn after<RT: Runtime>(version: u32, earlier: &[&str]) -> String {
+/// A new incarnation, later than all the `earlier` ones. It has the origin of the first of them.
+pub(crate) fn after<RT: Runtime>(earlier: &[&str]) -> String {
     let (now_ms, random) = (RT::wall_ms(), random_id::<RT>());
     let highest = earlier.iter().filter_map(|it| serial(it, now_ms)).max();
-    // Older releases could follow it with an incarnation that has no order.
-    if version < FOURTH && highest.is_none() {
-        return random;
-    }
     let serial = highest.map_or(now_ms, |highest| now_ms.max(highest.saturating_add(1)));
     let origin = origin(earlier.first().copied().unwrap_or(&random));
     format!("{serial}-{origin}-{:016x}", RT::draw_id())
@@ -100,10 +95,7 @@ mod tests {
     #[test]
     fn a_new_incarnation_is_later_even_if_the_clock_is_behind() {
         let ahead = format!("{}-abc-f", TokioRuntime::wall_ms() + 86_400_000);
-        for version in [3, 4] {
-            assert!(is_behind(&ahead, &after::<TokioRuntime>(version, &["abc", &ahead]), 0));
-        }
-        assert!(is_behind("abc", &after::<TokioRuntime>(4, &["abc"]), 0));
-        assert!(!is_behind("abc", &after::<TokioRuntime>(3, &["abc"]), 0));
+        assert!(is_behind(&ahead, &after::<TokioRuntime>(&["abc", &ahead]), 0));
+        assert!(is_behind("abc", &after::<TokioRuntime>(&["abc"]), 0));
     }
 }

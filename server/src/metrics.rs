@@ -133,7 +133,7 @@ fn encode_backup_and_healing(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -
         (
             "backup_max_age_seconds",
             "How old the last backup may get; 0 if none is expected",
-            edge.backup_max_age_s(),
+            edge.expects_backup_s,
         ),
         (
             "healing_last_timestamp_seconds",

@@ -186,7 +186,7 @@ pub async fn create_cluster<RT: Runtime>(
         .map_err(|error| NewClusterError::Log(io::Error::other(error)))?;
     let target = RestoreTarget {
         cluster_id: cluster_id.clone(),
-        incarnation: incarnation::after::<RT>(backup.head().version, &[&backup.head().incarnation]),
+        incarnation: incarnation::after::<RT>(&[&backup.head().incarnation]),
         membership,
         version: backup.head().version,
     };

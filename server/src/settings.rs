@@ -12,7 +12,7 @@ use quorate_metrics::log::LogFormat;
 use quorate_tls::{Subject, SubjectError};
 use serde::Serialize;
 
-use crate::codec::batch;
+use quorate_state::{LOWEST_VERSION, VERSION};
 
 mod check;
 
@@ -174,7 +174,7 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_HISTORY_LIMIT", value_name = "N", default_value_t = 1_000_000)]
     pub history_limit: u64,
 
-    /// Drop events from the log of changes after this many days. Applies from cluster version 2 on.
+    /// Drop events from the log of changes after this many days.
     #[arg(long, env = "QUORATE_HISTORY_DAYS", value_name = "DAYS", default_value_t = 90,
           value_parser = clap::value_parser!(u64).range(1..=36_500))]
     pub history_days: u64,
@@ -205,7 +205,7 @@ pub struct Settings {
     /// Support this many cluster versions more than this build, without any changes in them, or fewer if it is negative:
     /// for testing upgrades. Needs --insecure.
     #[arg(long, env = "QUORATE_REHEARSE_UPGRADE", hide = true, default_value_t = 0, allow_negative_numbers = true,
-          value_parser = clap::value_parser!(i32).range(1 - i64::from(batch::VERSION)..=1))]
+          value_parser = clap::value_parser!(i32).range(i64::from(LOWEST_VERSION) - i64::from(VERSION)..=1))]
     pub rehearse_upgrade: i32,
 
     /// Format of the log on standard error. QUORATE_LOG sets what is logged, for example
@@ -290,7 +290,7 @@ impl Settings {
 
     /// The highest cluster version that this replica supports.
     pub fn supports(&self) -> u32 {
-        batch::VERSION.saturating_add_signed(self.rehearse_upgrade)
+        VERSION.saturating_add_signed(self.rehearse_upgrade)
     }
 
     /// The configuration of openraft.

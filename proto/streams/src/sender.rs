@@ -1,7 +1,7 @@
 //! The end of a stream that calls.
 //!
 //! A stream takes calls for one second. So a connection at rest has none, and needs no pings. A replica that stops or renews
-//! a connection does not wait long, and one of an earlier release is asked again after its upgrade.
+//! a connection does not wait long.
 //!
 //! The first call of that second goes alone, because a stream for one call would cost more.
 
@@ -18,7 +18,7 @@ use quorate_proto::v1::{StreamedAnswer, StreamedCall};
 use tokio::sync::{mpsc, oneshot};
 use tonic::body::Body;
 use tonic::client::GrpcService;
-use tonic::{Code, Request, Status};
+use tonic::{Request, Status};
 
 use crate::messages;
 
@@ -78,11 +78,7 @@ impl Sender {
             }
             waiting.add(call)?
         };
-        match answer.await.unwrap_or_else(|_dropped| Err(ended())) {
-            Ok(answer) => Some(messages::response(answer)),
-            Err(status) if status.code() == Code::Unimplemented => None,
-            Err(status) => Some(Err(status)),
-        }
+        Some(answer.await.unwrap_or_else(|_dropped| Err(ended())).and_then(messages::response))
     }
 }
 

@@ -99,7 +99,7 @@ pub async fn record_denials(replica: Replica, access: Access) {
         let next = || roles.denials.lock().due(Instant::now());
         while let Some(due) = next() {
             let sent = send(&replica, &due.note, Moment::<TokioRuntime>::now() + NOTE_TIMEOUT);
-            // Without a leader, or below cluster version 2, it waits for the next turn.
+            // Without a leader, it waits for the next turn.
             if sent.await.is_err_and(|error| is_retried(&failure(&error))) {
                 break;
             }
@@ -161,10 +161,7 @@ async fn finish<RT: Runtime>(
     });
     let Some(call) = &record.call else { return };
     log(&record.actor, call, &result);
-    if record.is_proposed.load(SeqCst)
-        || is_retried(&result)
-        || !replica.machine.read(change::records_all)
-    {
+    if record.is_proposed.load(SeqCst) || is_retried(&result) || !replica.is_initialized() {
         return;
     }
     let mut note = Command { command: Some(command::Command::Note(result)), ..Command::default() };
@@ -211,8 +208,8 @@ pub(super) async fn propose_note<RT: Runtime>(
     else {
         return Err(Malformed::new("command", "", "is not a note").into());
     };
-    // A new leader may not have applied the upgrade yet.
-    if !replica.machine.read(change::records_all) {
+    // A new leader may not have applied the first entry yet.
+    if !replica.is_initialized() {
         return Err(status::propose(ProposeError::NotLeader));
     }
     let deadline = Moment::<RT>::now() + NOTE_TIMEOUT;

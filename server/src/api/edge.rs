@@ -73,7 +73,7 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub certificate: Option<quorate_tls::Server>,
     /// Signs the certificates of nodes, if this replica has an authority for that.
     pub node_authority: Option<Arc<NodeAuthority>>,
-    /// The setting `--backup-max-age-s`.
+    /// How old the last backup may get, in seconds. 0 if none is expected.
     pub expects_backup_s: u64,
     started: Moment<RT>,
     reads: Arc<Semaphore>,
@@ -174,24 +174,15 @@ impl<RT: Runtime> Edge<RT> {
     /// Like [`Edge::write`], but returns what the state machine decided, which can be a refusal.
     pub async fn decide(
         &self,
-        mut command: command::Command,
+        command: command::Command,
         call: Call<'_, RT>,
     ) -> Result<(Option<v1::Header>, Outcome), Status> {
-        let version = self.replica.machine.read(|state| state.cluster().version);
-        codec::batch::drop_newer_fields(&mut command, version);
         let mut command = Command { command: Some(command), ..Command::default() };
         codec::command::command(&command)?;
-        if version == 0 {
+        if !self.replica.is_initialized() {
             return Err(not_initialized());
         }
-        let is_upgrade = matches!(command.command, Some(command::Command::RaiseVersion(_)));
-        let needed = codec::batch::version_of(&command);
-        if needed > version && !is_upgrade {
-            return Err(status::version_too_low(needed, version));
-        }
-        if version.max(needed) >= codec::batch::SECOND {
-            audit::sign(&mut command);
-        }
+        audit::sign(&mut command);
         let committed =
             self.replica.propose(command, call.deadline).await.map_err(status::propose)?;
         Ok((self.header(committed.revision), committed.outcome))
@@ -208,15 +199,15 @@ impl<RT: Runtime> Edge<RT> {
         self.replica.read_barrier(call.deadline).await.map_err(|error| {
             let (code, reason) = match error {
                 // A read can always be retried safely.
-                ReadError::NotLeader | ReadError::NoMajority | ReadError::Disputed => {
-                    (Code::Unavailable, Reason::NoLeader)
-                }
+                ReadError::NotLeader
+                | ReadError::NoMajority
+                | ReadError::Disputed
+                | ReadError::NotRaised(_) => (Code::Unavailable, Reason::NoLeader),
             };
             status::refused(code, reason, &error)
         })?;
         // Without this check a node would take an empty state for an answer, and release its addresses.
-        let is_initialized = self.replica.machine.read(|state| state.cluster().version > 0);
-        if is_initialized { Ok(()) } else { Err(not_initialized()) }
+        if self.replica.is_initialized() { Ok(()) } else { Err(not_initialized()) }
     }
 
     /// Waits until fewer than [`MAX_REPORTS`] are under way.
@@ -267,20 +258,10 @@ impl<RT: Runtime> Edge<RT> {
         }
     }
 
-    /// How old the last backup may get, in seconds. 0 if none is expected, or the cluster cannot record one yet.
-    pub fn backup_max_age_s(&self) -> u64 {
-        let can_record =
-            self.replica.machine.read(|state| state.cluster().version >= codec::batch::THIRD);
-        if can_record { self.expects_backup_s } else { 0 }
-    }
-
-    /// The controllers, if this replica leads a cluster whose version they can work with.
+    /// The controllers, if this replica leads.
     pub fn controller_infos(&self) -> Vec<v1::ControllerInfo> {
-        let version = self.replica.machine.read(|state| state.cluster().version);
         match self.replica.leading() {
-            Leading::Here if version >= codec::batch::THIRD => {
-                self.controllers.list(self.replica.tenure())
-            }
+            Leading::Here => self.controllers.list(self.replica.tenure()),
             _ => Vec::new(),
         }
     }

@@ -17,7 +17,6 @@ use super::access::validity;
 use super::edge::{Call, Edge};
 use super::route::{Answer, Handler, Route};
 use super::status;
-use crate::codec::batch::THIRD;
 use crate::codec::{access, parse, view};
 use crate::enrolment::authority::{RequestedKey, Signer};
 use crate::enrolment::token::{self, TokenError};
@@ -84,10 +83,6 @@ impl Handler for v1::RenewCertificateRequest {
 
 /// The authority for nodes, if this cluster can enrol them.
 pub(super) fn signer<RT: Runtime>(edge: &Edge<RT>) -> Result<Arc<Signer>, Status> {
-    let version = edge.replica.machine.read(|state| state.cluster().version);
-    if version < THIRD {
-        return Err(status::version_too_low(THIRD, version));
-    }
     let authority = edge
         .node_authority
         .as_ref()

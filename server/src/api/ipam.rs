@@ -340,7 +340,7 @@ impl Handler for v1::ReportRequest {
         let (known, wants_foreign, awaited, is_needed) = edge.replica.machine.read(|state| {
             (
                 state.cluster().clone(),
-                state.wants_foreign(),
+                state.is_recovering(),
                 state.awaits(&report),
                 state.needs(&report),
             )

@@ -102,8 +102,7 @@ async fn begin_recovery<RT: Runtime>(
          new addresses will be assigned until every node has reported the ones it holds. Run `quoratectl recover`, \
          unless the controller heals it"
     );
-    let incarnation =
-        incarnation::after::<RT>(cluster.version, &[&cluster.incarnation, known[0], known[1]]);
+    let incarnation = incarnation::after::<RT>(&[&cluster.incarnation, known[0], known[1]]);
     // In a task of its own, since the caller may give up.
     drop(RT::spawn(lost_time::shut_out_silent(edge.replica.clone())));
     let begin = BeginRecovery { of: cluster.incarnation, incarnation };

@@ -4,8 +4,8 @@ use quorate_proto::v1;
 use quorate_state::{Refusal, Shortage};
 use quorate_tls::{Credential, Identity};
 
-/// The caller whose answers are limited. Certificates that name no cluster get whole answers, as
-/// programs of earlier releases expect.
+/// The caller whose answers are limited. A certificate that names no cluster, such as the one that all nodes
+/// share, gets whole answers.
 #[derive(Clone, Copy)]
 pub(super) struct Privacy<'a>(Option<&'a Identity>);
 

@@ -163,7 +163,7 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
             handler(request).await
         }
         // An empty state must not pass for a cluster without pools and addresses.
-        Route::Stale if edge.replica.machine.read(|state| state.cluster().version == 0) => {
+        Route::Stale if !edge.replica.is_initialized() => {
             let message = "this replica has no data, so it cannot answer a stale read. Ask another replica, or see `quoratectl cluster status`";
             Err(status::refused(Code::Unavailable, Reason::NotInitialized, &message))
         }

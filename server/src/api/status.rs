@@ -81,15 +81,6 @@ impl From<Malformed> for Status {
     }
 }
 
-/// The error for a call that the cluster's version does not have yet.
-pub(super) fn version_too_low(needed: u32, version: u32) -> Status {
-    let message = format!(
-        "this needs cluster version {needed}, but the cluster is at version {version}. Install a build that supports \
-         {needed} on all replicas, then run `quoratectl cluster upgrade`"
-    );
-    refused(Code::FailedPrecondition, Reason::VersionUnsupported, &message)
-}
-
 /// An operator's call would free addresses that running pods use.
 pub(super) fn pods_running(message: &dyn Display) -> Status {
     let cause = vec![(CAUSE, PODS_RUNNING.to_owned())];
@@ -122,7 +113,9 @@ pub fn propose(error: ProposeError) -> Status {
     let (code, reason) = match error {
         ProposeError::Overloaded => (Code::ResourceExhausted, Reason::Overloaded),
         ProposeError::Expired => (Code::DeadlineExceeded, Reason::DeadlineBeforeProposal),
-        ProposeError::NotLeader | ProposeError::Disputed => (Code::Unavailable, Reason::NoLeader),
+        ProposeError::NotLeader | ProposeError::Disputed | ProposeError::NotRaised(_) => {
+            (Code::Unavailable, Reason::NoLeader)
+        }
         ProposeError::NoRoom => (Code::ResourceExhausted, Reason::DiskFull),
         ProposeError::ShuttingDown => (Code::Unavailable, Reason::ShuttingDown),
         ProposeError::NoMajority | ProposeError::LeadershipLost => {

@@ -6,7 +6,7 @@ use quorate_proto::v1;
 use quorate_state::record::Allocation;
 use quorate_state::search::{Filter, Hit, SortBy, Wanted};
 use quorate_state::types::{ClusterTime, NodeKey};
-use quorate_state::{Hold, State};
+use quorate_state::{Certainty, Hold, State};
 
 use super::{Malformed, pages, parse, view};
 
@@ -142,7 +142,7 @@ pub(crate) fn line(
             line.allocation = Some(view::allocation(&allocation));
             line.identity = identity_of(state, &allocation);
             line.shared = state.is_shared(space, address);
-            line.only_in_backup = state.is_only_in_backup(&allocation);
+            line.only_in_backup = state.certainty(&allocation) <= Certainty::InBackup;
         }
         Hit::Cooling(cooling) => {
             line.identity = state.waits_for(cooling).unwrap_or_default().to_owned();

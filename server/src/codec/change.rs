@@ -13,7 +13,7 @@ use quorate_state::types::PoolKey;
 use quorate_state::{At, Changes, Command, Done, Key, Outcome, Record, Refusal, State};
 
 use super::describe::changed_settings;
-use super::{batch, handover, refusal, view};
+use super::{handover, refusal, view};
 
 /// Most bytes of slots in a refused ADD. With the longest lists of exclusions they would take megabytes.
 const MAX_SLOT_BYTES: usize = 16 << 10;
@@ -22,11 +22,6 @@ const MAX_POOLS: usize = 5_000;
 
 /// Most pools whose changed settings an operation names.
 const MAX_UPDATES: usize = 50;
-
-/// Whether the cluster's version records more than allocations and releases.
-pub fn records_all(state: &State) -> bool {
-    state.cluster().version >= batch::SECOND
-}
 
 /// Who asked for a command: the name in the certificate, or else the address.
 pub fn actor_name(message: &storage::Command) -> &str {
@@ -83,7 +78,6 @@ impl Decision<'_> {
     pub fn events(&self, message: storage::Command) -> impl Iterator<Item = v1::Event> {
         let storage::Command { command, actor, call } = message;
         let first = match (command, call) {
-            _ if !records_all(self.state) => None,
             (Some(command::Command::Allocate(request)), _) => self.refused_add(request),
             (Some(command::Command::Abort(_)), _) => self.answered_add(),
             (Some(command::Command::Note(result)), Some(call)) => {

@@ -481,7 +481,6 @@ fn record_of(
         gone: record.gone,
         running: record.running,
         imported: record.imported,
-        cluster_version: record.cluster_version,
         addresses,
         kept: parse::each(format_args!("{field}.kept"), &record.kept, MAX_KEPT, |field, one| {
             let why = if one.spare { Kept::Spare } else { Kept::Guest };

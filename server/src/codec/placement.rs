@@ -126,7 +126,7 @@ pub(super) fn label_node(request: &v1::LabelNodeRequest) -> Result<Command, Malf
     Ok(Command::LabelNode { node, change: (!request.forget).then_some(change) })
 }
 
-/// `None` for a pool without a group and limits, whose record is that of earlier releases.
+/// `None` for a pool without a group and limits.
 pub(super) fn message(placement: &Placement) -> Option<v1::Placement> {
     let Placement { group, nodes, node_labels, namespaces, per_node, .. } = placement;
     (*placement != Placement::default()).then(|| v1::Placement {
@@ -147,7 +147,7 @@ pub(super) fn message(placement: &Placement) -> Option<v1::Placement> {
     })
 }
 
-/// `None` for a pool without any of these settings, whose record is that of earlier releases.
+/// `None` for a pool without any of these settings.
 pub(super) fn selection(
     Placement { node_selector, priority, former_name, .. }: &Placement,
 ) -> Option<v1::Selection> {

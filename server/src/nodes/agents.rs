@@ -230,10 +230,7 @@ fn completed(state: &State, findings: &v1::Findings) -> v1::Findings {
 /// The revision that an agent has checked, unless it is one of a state that was lost since.
 pub(crate) fn valid_check(state: &State, status: &v1::AgentStatus) -> Option<Revision> {
     let cluster = state.cluster();
-    let is_ours = match status.checked_incarnation.as_str() {
-        "" => !status.incarnation_mismatch,
-        named => named == cluster.incarnation,
-    };
+    let is_ours = status.checked_incarnation == cluster.incarnation;
     parse::revision(&status.handovers_checked)
         .filter(|checked| is_ours && *checked <= cluster.revision)
 }

@@ -20,6 +20,7 @@ use quorate_state::types::{ClusterTime, Revision};
 use tokio::sync::{mpsc, oneshot};
 
 use super::clock::LeaderClock;
+use super::membership::old_data::NotRaised;
 use crate::codec::batch;
 use crate::raft::Raft;
 use crate::raft::upkeep::divergence::DISPUTED;
@@ -75,6 +76,9 @@ pub enum ProposeError {
     /// The state of this replica may be wrong: not proposed.
     #[error("{DISPUTED}")]
     Disputed,
+    /// The data of an early release is not raised yet: not proposed.
+    #[error(transparent)]
+    NotRaised(#[from] NotRaised),
     /// The replica is stopping: not proposed.
     #[error("this replica is shutting down")]
     ShuttingDown,

@@ -140,7 +140,7 @@ fn need(
     if others.is_empty() {
         return Need::None("it is the only voter");
     }
-    let works = |who: &&IdentifyResponse| matches!(who.duty(), Duty::Working | Duty::Unspecified);
+    let works = |who: &&IdentifyResponse| who.duty() == Duty::Working;
     if !is_majority(&peers.iter().filter(works).map(|who| who.id).chain([own]).collect()) {
         return Need::None("there is no majority with it either");
     }
@@ -158,7 +158,7 @@ fn need(
 
 #[cfg(test)]
 mod tests {
-    use Duty::{Staying, Stopping, Unable, Unspecified, Working};
+    use Duty::{Staying, Stopping, Unable, Working};
 
     use super::*;
 
@@ -179,9 +179,8 @@ mod tests {
     fn one_of_three_waits_only_if_it_makes_the_majority() {
         for (first, third, expected) in [
             (Working, Working, false),
-            (Unspecified, Unspecified, false),
             (Working, Unable, true),
-            (Unspecified, Stopping, true),
+            (Working, Stopping, true),
             (Unable, Unable, false),
             (Stopping, Staying, false),
             (Staying, Unable, false),

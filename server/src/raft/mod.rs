@@ -20,7 +20,7 @@ pub mod start;
 pub mod transport;
 pub mod upkeep;
 
-use membership::{bootstrap, join, members, trust};
+use membership::{bootstrap, join, members, old_data, trust};
 use openraft_rt_tokio::TokioRuntime;
 use replica::Replica;
 use upkeep::{compaction, disk_space, divergence, leadership, pulse};
@@ -36,6 +36,7 @@ pub type Raft<RT = TokioRuntime> = openraft::Raft<TypeConfig<RT>, StateMachine>;
 /// each time the log has grown by `snapshot_after` bytes.
 pub fn spawn_tasks<RT: Runtime>(replica: &Replica<RT>, snapshot_after: u64) {
     drop(RT::spawn(bootstrap::write_first_entry(replica.clone())));
+    drop(RT::spawn(old_data::raise(replica.clone())));
     drop(RT::spawn(trust::run(replica.clone())));
     drop(RT::spawn(leadership::run(replica.clone())));
     drop(RT::spawn(pulse::run(replica.clone())));

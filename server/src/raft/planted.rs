@@ -51,7 +51,7 @@ impl Belief {
 
     /// Applies the next entry of the log.
     fn take(&mut self, entry: &Batch) -> Option<Applied> {
-        let decoded = batch::decode(&entry.0, batch::VERSION).ok()?;
+        let decoded = batch::decode(&entry.0, quorate_state::VERSION).ok()?;
         self.index += 1;
         let index = self.index;
         let mut outcome = |(position, command)| -> Outcome {

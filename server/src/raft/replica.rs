@@ -17,6 +17,7 @@ use super::departure::Departure;
 use super::membership::identity::Identity;
 use super::membership::join::Joining;
 use super::membership::members::Changes;
+use super::membership::old_data::NotRaised;
 use super::membership::sole_voter::SoleVoter;
 use super::membership::trust::DiskTrust;
 use super::transport::peer_progress::PeerProgress;
@@ -129,6 +130,9 @@ pub enum ReadError {
     /// The state of this replica may be wrong.
     #[error("{DISPUTED}")]
     Disputed,
+    /// The data of an early release is not raised yet.
+    #[error(transparent)]
+    NotRaised(#[from] NotRaised),
 }
 
 impl<RT: Runtime> Replica<RT> {
@@ -142,6 +146,16 @@ impl<RT: Runtime> Replica<RT> {
         let now = self.raft.metrics().borrow_watched().membership_config.clone();
         // openraft reports none until it has read the disk.
         if now.log_id().is_none() { self.members_at_start.clone() } else { now }
+    }
+
+    /// The cluster version of its state; 0 until it has applied the first entry.
+    pub(super) fn applied_version(&self) -> u32 {
+        self.machine.read(|state| state.cluster().version)
+    }
+
+    /// Whether it has applied the first entry of its cluster.
+    pub fn is_initialized(&self) -> bool {
+        self.applied_version() > 0
     }
 
     /// The present leader.
@@ -162,6 +176,15 @@ impl<RT: Runtime> Replica<RT> {
 
     /// Proposes a command and waits for its outcome until the deadline.
     pub async fn propose(
+        &self,
+        command: Command,
+        deadline: Moment<RT>,
+    ) -> Result<Committed, ProposeError> {
+        self.wait_for_raise(deadline).await?;
+        self.propose_at_any_version(command, deadline).await
+    }
+
+    pub(super) async fn propose_at_any_version(
         &self,
         command: Command,
         deadline: Moment<RT>,
@@ -197,7 +220,8 @@ impl<RT: Runtime> Replica<RT> {
                 ReadError::NotLeader
             })
         };
-        RT::timeout_at(deadline, barrier).await.unwrap_or(Err(ReadError::NoMajority))
+        RT::timeout_at(deadline, barrier).await.unwrap_or(Err(ReadError::NoMajority))?;
+        Ok(self.wait_for_raise(deadline).await?)
     }
 
     /// Cluster time of the next entry. On a replica that does not lead, that of the last applied entry.

@@ -16,7 +16,6 @@
 //! | --- | --- |
 //! | `00 'f'` | format |
 //! | `00 'c'` | last applied log id, membership and digest |
-//! | `00 'h'` | number of history lines |
 //! | `01 kind …` | a record |
 //! | `02 space address !revision !ordinal` | a line of history; the newest of an address comes first |
 //! | `03 revision ordinal` | space and address of that line; the oldest of all comes first |
@@ -24,11 +23,10 @@
 //! | `04 revision ordinal` | summary of the chunk of events that begins there |
 //! | `05 revision ordinal` | its events |
 //! | `06 space pool slot` | counts of one hour |
-//! | `00 'g'` | the times whose events were lost, at cluster version 1 |
+//! | `00 'g'` | the times whose events were lost, beside lines |
 //! | `00 'a'`, `07 revision ordinal`, `08 revision ordinal` | start, summaries and events of the log of calls |
 //!
-//! The rows from `00 'e'` to `06` are written from cluster version 2 on, and lines of history only below it. The last row is
-//! written from version 3 on.
+//! Only old data has lines of history. They are converted when it is opened, and the keys `00 'g'` and `00 'h'` are left unused.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -47,7 +45,6 @@ pub(super) const LOG_COMMITTED: &[u8] = b"\x00c";
 pub(super) const LOG_PURGED: &[u8] = b"\x00p";
 
 pub(super) const STATE_CHECKPOINT: &[u8] = b"\x00c";
-pub(super) const STATE_HISTORY_COUNT: &[u8] = b"\x00h";
 pub(super) const STATE_GAPS: &[u8] = b"\x00g";
 pub(super) const STATE_HOUR: &[u8] = b"\x00t";
 
@@ -207,13 +204,14 @@ pub(super) fn parse_age(bytes: &[u8]) -> Result<Line, BadKey> {
 }
 
 /// The value of a key of [`age`]: the address that the line belongs to.
+#[cfg(test)]
 pub(super) fn age_value(space: &str, address: IpAddr) -> Vec<u8> {
     let mut out = Out(Vec::new());
     out.address(space, address);
     out.0
 }
 
-/// Decodes a value of [`age_value`].
+/// Decodes the value under a key of [`age`].
 pub(super) fn parse_age_value(bytes: &[u8]) -> Result<AddressKey, BadKey> {
     whole(bytes, |input| input.address())
 }

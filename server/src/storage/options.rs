@@ -47,7 +47,7 @@ impl Default for Options {
             state_write_buffer: 64 * MIB,
             history_limit: 1_000_000,
             history_days: 90,
-            supports: crate::codec::batch::VERSION,
+            supports: quorate_state::VERSION,
             snapshot_limit_bytes: 16 << 30,
             #[cfg(test)]
             applies_in_any_order: false,

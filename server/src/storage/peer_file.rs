@@ -1,6 +1,6 @@
 //! The file `peers`: the IP address at which each other replica last answered.
 //!
-//! It is only a hint for when DNS fails. A replica starts without it, and releases before 0.3.0 ignore it. The content
+//! It is only a hint for when DNS fails. A replica starts without it. The content
 //! is text, one line for each replica: `NAME HOST:PORT IP:PORT`.
 
 use std::io;

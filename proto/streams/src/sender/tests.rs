@@ -2,7 +2,7 @@ use futures::future::join_all;
 use futures::stream::BoxStream;
 use quorate_proto::v1::streams_server::{Streams, StreamsServer};
 use quorate_proto::v1::{AllocateRequest, Node};
-use tonic::{Response, Streaming};
+use tonic::{Code, Response, Streaming};
 
 use super::*;
 
@@ -21,7 +21,6 @@ impl Tasks for Tokio {
 /// The space of a request says how it is answered. A number is a delay in milliseconds, after which the response repeats it.
 #[derive(Clone, Default)]
 struct Replica {
-    is_old: bool,
     /// How many streams have begun, and how many are open.
     streams: Arc<Mutex<(u32, Arc<()>)>>,
 }
@@ -35,9 +34,6 @@ impl Streams for Replica {
         request: Request<Streaming<StreamedCall>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         lock(&self.streams).0 += 1;
-        if self.is_old {
-            return Err(Status::unimplemented("no such method"));
-        }
         let open = lock(&self.streams).1.clone();
         let answers = request.into_inner().map(move |call| answer(call.unwrap(), open.clone()));
         Ok(Response::new(answers.buffer_unordered(usize::MAX).boxed()))
@@ -109,19 +105,6 @@ async fn calls_that_are_far_apart_or_large_open_no_stream() {
         tokio::time::sleep(2 * LIFE).await;
     }
     assert_eq!(replica.begun_and_open(), (0, 0));
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_earlier_release_is_asked_once_a_second() {
-    let replica = Replica { is_old: true, ..Replica::default() };
-    let sender = replica.sender().await;
-    for begun in [1, 2] {
-        for _ in 0..5 {
-            assert!(replica.call(&sender, "0").await.is_none());
-        }
-        assert_eq!(replica.begun_and_open().0, begun);
-        tokio::time::sleep(2 * LIFE).await;
-    }
 }
 
 #[tokio::test(start_paused = true)]

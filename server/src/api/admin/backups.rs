@@ -10,7 +10,6 @@ use tonic::{Code, Status};
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::{loss, status};
-use crate::codec::batch::{FOURTH, THIRD};
 use crate::runtime::Runtime;
 use crate::storage::state::Export;
 
@@ -77,9 +76,6 @@ impl Handler for v1::BackupSettingsRequest {
 
 /// Refuses settings that must not take the place of an earlier backup.
 fn check_settings_of(cluster: &Cluster) -> Result<(), Status> {
-    if cluster.version < FOURTH {
-        return Err(status::version_too_low(FOURTH, cluster.version));
-    }
     if cluster.recovering.is_some() {
         let message = "the cluster is recovering, and may lack settings that the last backup has. Finish the recovery \
                        first: run `quoratectl recover`";
@@ -94,10 +90,6 @@ impl Handler for v1::RecordBackupRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let version = edge.replica.machine.read(|state| state.cluster().version);
-        if (1..THIRD).contains(&version) {
-            return Err(status::version_too_low(THIRD, version));
-        }
         // The command carries the call, and the log of calls keeps the last one.
         let (header, _noted) = edge.write(Command::Note(v1::Operation::default()), call).await?;
         Ok(v1::RecordBackupResponse { header })

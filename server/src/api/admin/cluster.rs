@@ -71,7 +71,7 @@ impl Handler for v1::GetStatusRequest {
             },
             last_backup_wall_ms,
             last_backup_place,
-            backup_max_age_ms: edge.backup_max_age_s() * 1_000,
+            backup_max_age_ms: edge.expects_backup_s * 1_000,
             missing_pools: edge
                 .replica
                 .machine

@@ -15,7 +15,6 @@ use super::nodes::retire;
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
-use crate::codec::batch::FOURTH;
 use crate::codec::{parse, view};
 use crate::nodes::deleted::{NotDue, Retirement};
 use crate::runtime::Runtime;
@@ -57,9 +56,7 @@ impl Handler for v1::PublishDeletedNodesRequest {
         let mut answer = v1::PublishDeletedNodesResponse { header, ..Default::default() };
         for deleted in nodes {
             let (node, machine_id) = (&key_of(&deleted), deleted.machine_id.as_str());
-            let has_empty_subnets = |state: &State| {
-                state.cluster().version >= FOURTH && state.idle_subnets_of(node).next().is_some()
-            };
+            let has_empty_subnets = |state: &State| state.idle_subnets_of(node).next().is_some();
             if subnets_after_ms
                 .is_some_and(|after| edge.deleted.check_subnets_due(node, after, now).is_ok())
                 && edge.replica.machine.read(has_empty_subnets)

@@ -39,7 +39,7 @@ impl Handler for v1::ListHandoversRequest {
     }
 }
 
-/// A dry run is a read, and works at every cluster version.
+/// A dry run is a read.
 impl Handler for v1::ImportRequest {
     fn route(&self) -> Route {
         if self.dry_run {

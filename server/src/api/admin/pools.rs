@@ -15,7 +15,6 @@ use super::reservations::check_identity;
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
-use crate::codec::batch::THIRD;
 use crate::codec::describe::Description;
 use crate::codec::{command, declare, pages, parse, view};
 use crate::runtime::Runtime;
@@ -132,12 +131,6 @@ impl Handler for v1::ApplyPoolsRequest {
         let (header, plan) = if self.dry_run {
             let declared = declare::declaration(&self)?;
             edge.linearize(call).await?;
-            let version = edge.replica.machine.read(|state| state.cluster().version);
-            let needed = self.pools.iter().map(v1::PoolSpec::needed_version).max().unwrap_or(0);
-            // A dry run may show what a cluster of the first version would do after its upgrade.
-            if needed >= THIRD && version < needed {
-                return Err(status::version_too_low(needed, version));
-            }
             let (header, plan) = edge.read(|state| state.plan(&declared));
             (header, Arc::new(plan.map_err(|refusal| status::refusal(&refusal))?))
         } else {

@@ -50,7 +50,6 @@ impl Handler for v1::ListReservationsRequest {
         let space =
             Some(self.space.as_str()).filter(|space| !space.is_empty() && !self.every_space);
         let after = pages::address(&self.page_token)?;
-        // Callers of release 0.1.0 do not ask for further pages.
         let size = if self.page_size == 0 { usize::MAX } else { pages::size(self.page_size) };
         let (header, (found, next_page_token)) = edge.read(|state| {
             let all = state.reservations_after(space, after.as_ref()).cloned();

@@ -44,7 +44,7 @@ fn check_old_name<RT: Runtime>(
             return Err(status::pods_running(&format_args!(
                 "node {node} is alive under the name {new_name}, and only its old name has the addresses of claim {claim}. \
                  Other pods would get them. Compare both names with `quoratectl node show`, delete the pods that only the old \
-                 name has, and try again. If those pods are gone, add --force, which needs quoratectl 0.4.0 or later"
+                 name has, and try again. If those pods are gone, add --force"
             )));
         }
     }
@@ -89,8 +89,7 @@ fn check_present_name<RT: Runtime>(
     };
     Err(status::pods_running(&format_args!(
         "{machine} of node {node} is alive: it reported running pods or claims {} s ago, and other pods would get their \
-         addresses. Check what you have typed. If you have switched that machine off since, add --force, which needs quoratectl \
-         0.4.0 or later",
+         addresses. Check what you have typed. If you have switched that machine off since, add --force",
         now.saturating_sub(boot.last_heard).as_secs()
     )))
 }

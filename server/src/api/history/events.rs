@@ -7,7 +7,7 @@ use super::log;
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
-use crate::codec::{batch, command, pages, view};
+use crate::codec::{command, pages, view};
 use crate::runtime::Runtime;
 use crate::storage::Line;
 use crate::storage::state::changes::Filter;
@@ -66,16 +66,9 @@ impl Handler for v1::GetPoolTrendRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let pool = command::pool_key(&self.space, &self.name)?;
-        let (header, version) = edge.read(|state| {
-            state
-                .pool(&pool)
-                .map(|_| state.cluster().version)
-                .ok_or_else(|| status::no_pool(state, &pool))
-        });
-        let version = version?;
-        if version < batch::SECOND {
-            return Err(status::version_too_low(batch::SECOND, version));
-        }
+        let (header, found) = edge
+            .read(|state| state.pool(&pool).map(drop).ok_or_else(|| status::no_pool(state, &pool)));
+        found?;
         let (since_ms, now_ms) = (self.since_wall_ms, RT::wall_ms());
         let hours = log::read(edge, move |machine| machine.pool_hours(&pool, since_ms, now_ms));
         let (hours, ranges) = hours.await?;

@@ -13,7 +13,7 @@ use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use quorate_proto::raft::v1::{AdoptRequest, IdentifyRequest, IdentifyResponse};
 use quorate_proto::storage::v1::{Birth, Command, command};
-use quorate_state::Refusal;
+use quorate_state::{LOWEST_VERSION, Refusal};
 
 use super::join;
 use crate::incarnation;
@@ -256,8 +256,8 @@ pub async fn write_first_entry<RT: Runtime>(replica: Replica<RT>) {
             let on_disk = replica.disk.identity();
             let first = Birth {
                 cluster_id: on_disk.cluster_id,
-                incarnation: incarnation::after::<RT>(on_disk.version, &[]),
-                version: on_disk.version,
+                incarnation: incarnation::after::<RT>(&[]),
+                version: on_disk.version.max(LOWEST_VERSION),
                 recovering: !on_disk.fresh,
             };
             let command =

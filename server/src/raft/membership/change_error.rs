@@ -120,7 +120,9 @@ pub enum ChangeError {
 impl From<ReadError> for ChangeError {
     fn from(error: ReadError) -> ChangeError {
         match error {
-            ReadError::NotLeader | ReadError::NoMajority => ChangeError::NotLeader,
+            ReadError::NotLeader | ReadError::NoMajority | ReadError::NotRaised(_) => {
+                ChangeError::NotLeader
+            }
             ReadError::Disputed => ChangeError::Disputed,
         }
     }

@@ -15,6 +15,7 @@ use quorate_proto::backup::BackupError;
 use quorate_proto::raft::v1::{AdoptRequest, IdentifyResponse};
 use quorate_proto::sources;
 use quorate_proto::v1::{BackupHead, ReplicaId};
+use quorate_state::LOWEST_VERSION;
 
 use super::bootstrap::{self, BootstrapError, random_id};
 use super::join;
@@ -165,7 +166,8 @@ fn target<RT: Runtime>(
 ) -> Result<RestoreTarget, RestoreError> {
     let supports =
         found.iter().filter_map(|(_, who)| Some(who.as_ref()?.supports)).min().unwrap_or(0);
-    let version = heads.iter().map(|head| head.version).max().unwrap_or(supports);
+    let version =
+        heads.iter().map(|head| head.version).max().unwrap_or(supports).max(LOWEST_VERSION);
     if version > supports {
         return Err(RestoreError::Version { found: version, supports });
     }
@@ -182,7 +184,7 @@ fn target<RT: Runtime>(
         Vec::from_iter(first.into_iter().chain(heads).map(|head| head.incarnation.as_str()));
     Ok(RestoreTarget {
         cluster_id: random_id::<RT>(),
-        incarnation: incarnation::after::<RT>(version, &earlier),
+        incarnation: incarnation::after::<RT>(&earlier),
         membership,
         version,
     })

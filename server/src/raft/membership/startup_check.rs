@@ -39,7 +39,7 @@ pub struct PeerAnswers {
     answers: Vec<ConsultResponse>,
 }
 
-/// The vote and the end of the log on another replica's disk. Older builds do not report them.
+/// The vote and the end of the log on another replica's disk.
 pub(super) struct PeerDisk<'a> {
     pub name: &'a str,
     pub id: u64,

@@ -40,7 +40,8 @@ pub async fn prepare<RT: Runtime>(
     Ok((command::Command::RaiseVersion(version), lock))
 }
 
-async fn supports<RT: Runtime>(replica: &Replica<RT>, member: &Member) -> Option<u32> {
+/// The highest cluster version that a member supports; `None` if it does not answer.
+pub(super) async fn supports<RT: Runtime>(replica: &Replica<RT>, member: &Member) -> Option<u32> {
     if member.name == replica.identity.name {
         return Some(replica.supports);
     }

@@ -156,6 +156,7 @@ impl Checkpointer {
         let (number, folder) = self.shared.folders.next_database().map_err(StopReason::Folder)?;
         snapshot.link_into(&folder).map_err(StopReason::Folder)?;
         let database = Database::open(&**volume, &folder, options).map_err(broken)?;
+        let loaded = database.converted(loaded, options).map_err(broken)?;
         self.shared.folders.point_to(number).map_err(StopReason::Folder)?;
 
         let applied = loaded.applied;

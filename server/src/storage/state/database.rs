@@ -19,7 +19,7 @@ use super::super::keys::{self, BadKey};
 use super::super::volume::{
     self, Batch, DatabaseError, DatabaseOptions, Durability, Mode, Pair, Pairs, Purpose, Volume,
 };
-use super::changes::{CallLog, ChangeLog, Hours};
+use super::changes::{CallLog, ChangeLog, Hours, lines};
 use super::folders::Scratch;
 use super::memory::{Delta, Memory};
 use crate::codec::Malformed;
@@ -141,9 +141,8 @@ impl Database {
                 None => batch.delete(key),
             }
         }
-        for log in delta.calls.iter().chain([&delta.changes]) {
-            log.write(&*self.db, &mut batch)?;
-        }
+        delta.calls.write(&mut batch);
+        delta.changes.write(&mut batch);
         batch.0.extend_from_slice(&delta.hours.0);
         let checkpoint = storage::Checkpoint {
             last_applied: delta.applied.as_ref().map(codec::log_id),
@@ -156,7 +155,19 @@ impl Database {
 
     /// Loads the state, and checks its digest.
     pub(super) fn load(&self, options: &Options) -> Result<Memory, LoadError> {
-        load(&*self.db, options)
+        self.converted(load(&*self.db)?, options)
+    }
+
+    /// Converts a history of lines, if the database has one. `memory` must have been loaded from the same data.
+    pub(super) fn converted(
+        &self,
+        mut memory: Memory,
+        options: &Options,
+    ) -> Result<Memory, LoadError> {
+        if lines::convert(&*self.db, &memory.state, options)? {
+            (memory.changes, memory.calls) = logs(&*self.db)?;
+        }
+        Ok(memory)
     }
 }
 
@@ -169,7 +180,7 @@ pub(super) fn load_read_only(folder: &Scratch, options: &Options) -> Result<Memo
             if let Err(error) = setpriority_process(None, NICE) {
                 tracing::debug!(%error, "cannot lower the priority for loading a state");
             }
-            load(&*db, options)
+            load(&*db)
         });
         loading.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
@@ -190,7 +201,7 @@ pub(super) fn open_read_only(
 }
 
 /// Loads the state from a database.
-pub(super) fn load(db: &dyn volume::Database, options: &Options) -> Result<Memory, LoadError> {
+pub(super) fn load(db: &dyn volume::Database) -> Result<Memory, LoadError> {
     let Meta { applied, membership, digest } = meta(db)?;
     let stored = db.scan(keys::RECORDS);
     // One thread reads and another one builds the state. This halves the start time of a replica with a million allocations.
@@ -206,8 +217,14 @@ pub(super) fn load(db: &dyn volume::Database, options: &Options) -> Result<Memor
     if state.digest() != digest {
         return Err(LoadError::Digest { expected: digest, found: state.digest() });
     }
-    let (changes, hours) = (ChangeLog::load(db, &state, options)?, Hours::load(db, &state)?);
-    Ok(Memory::new(state, applied, membership, (changes, CallLog::load(db)?), hours))
+    let hours = Hours::load(db, &state)?;
+    Ok(Memory::new(state, applied, membership, logs(db)?, hours))
+}
+
+fn logs(db: &dyn volume::Database) -> Result<(ChangeLog, CallLog), LoadError> {
+    let changes = ChangeLog::load(db)?;
+    let calls = CallLog::load(db, &changes)?;
+    Ok((changes, calls))
 }
 
 /// Sends all records to the building thread, until that ends.

@@ -47,7 +47,7 @@ pub(super) struct Delta {
     pub digest: u128,
     pub records: HashMap<Vec<u8>, Option<Record>>,
     pub changes: Unsaved,
-    pub calls: Option<Unsaved>,
+    pub calls: Unsaved,
     pub hours: Batch,
 }
 
@@ -79,7 +79,6 @@ impl Memory {
             }
             _ => None,
         };
-        let version = self.state.cluster().version;
         let (outcome, changes) = self.state.apply_as(command, at, change::actor_name(&message));
         let state = &self.state;
         let decision =
@@ -88,7 +87,7 @@ impl Memory {
         {
             let mut events = decision.events(message).peekable();
             let call = events.peek().filter(|first| first.operation.is_some()).cloned();
-            self.calls.append(call, (version, state), options);
+            self.calls.append(call, state, options);
             self.changes.append(events, state, options);
         }
         self.dirty
@@ -124,8 +123,8 @@ impl Memory {
             membership: self.membership.clone(),
             digest: self.state.digest(),
             records: std::mem::take(&mut self.dirty),
-            changes: self.changes.take(&self.state),
-            calls: self.calls.take(&self.state),
+            changes: self.changes.take(),
+            calls: self.calls.take(),
             hours: self.hours.take(),
         }
     }
@@ -133,7 +132,7 @@ impl Memory {
     /// Records that the taken changes are on the disk.
     pub(super) fn written(&mut self, delta: &Delta) {
         self.changes.written(&delta.changes);
-        delta.calls.iter().for_each(|calls| self.calls.written(calls));
+        self.calls.written(&delta.calls);
         self.hours.written();
     }
 }

@@ -131,7 +131,7 @@ impl StateMachine {
             unfinished: unfinished.collect(),
         };
         state.restore(&target.cluster_id, &target.incarnation, parse::basis(basis), &others);
-        if !states.is_empty() {
+        if !states.is_empty() || state.cluster().version != heads[main].version {
             replace_records(&*unpacked.db, &state)?;
         }
         let index = applied.index.max(state.cluster().revision.index);
@@ -179,7 +179,7 @@ impl StateMachine {
             }
             unpacked.db.write(batch, Durability::Table)?;
         }
-        let memory = database::load(&*unpacked.db, &self.shared.options)?;
+        let memory = database::load(&*unpacked.db)?;
         if !memory.state.is_whole() {
             return Err(LoadError::Meta { what: "an allocation" }.into());
         }

@@ -3,6 +3,7 @@
 use openraft::EntryPayload;
 use quorate_proto::storage::v1::{self as storage, command::Command};
 use quorate_proto::v1::{self, EventKind, backup_part::Part};
+use quorate_state::VERSION;
 use quorate_state::types::{ClusterTime, PoolKey};
 
 use super::kit::{Store, allocate, attachment, commands, folder, id, options, stamp, work};
@@ -14,9 +15,9 @@ use crate::types::{Batch, Entry};
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// Entries of [`work`], each with one event from index 2 on, but for an upgrade to version 2.
+/// Entries of [`work`], each with one event from index 2 on, but for one that sets the version.
 fn entries(indexes: std::ops::Range<u64>, upgrade: u64) -> Vec<Entry> {
-    let raise = || commands(1, upgrade, vec![Command::RaiseVersion(2)]);
+    let raise = || commands(1, upgrade, vec![Command::RaiseVersion(VERSION)]);
     indexes.map(|index| if index == upgrade { raise() } else { work(1, index) }).collect()
 }
 
@@ -68,7 +69,7 @@ fn check_filters(store: &Store, end: u64) {
 
 #[tokio::test]
 #[ignore = "takes long"]
-async fn events_are_found_across_checkpoints_crashes_and_the_upgrade() {
+async fn events_are_found_across_checkpoints_and_crashes() {
     let (_folder, mut store) = Store::temporary();
     for from in (0..900).step_by(300) {
         for (begin, end) in [(0, 150), (150, 160), (160, 290), (290, 300)] {
@@ -84,18 +85,13 @@ async fn events_are_found_across_checkpoints_crashes_and_the_upgrade() {
 }
 
 #[tokio::test]
-async fn the_oldest_events_leave_the_disk_in_both_formats() {
+async fn the_oldest_events_leave_the_disk() {
     let folder = folder();
     let open = || Store::open(folder.path(), Options { history_limit: 10, ..options() }).unwrap();
     let mut store = open();
-    for (new, oldest, keys) in [
-        (0..30, 20, [10, 10, 0, 0, 0]),
-        (30..37, 27, [10, 10, 0, 0, 0]),
-        (37..45, 34, [6, 6, 10, 4, 1]),
-        (45..90, 80, [0, 0, 10, 10, 1]),
-    ] {
+    for (new, oldest) in [(0..30, 20), (30..37, 27), (37..45, 34), (45..90, 80)] {
         store.commit(entries(new, 40)).await;
-        assert_eq!(stored(&store).await, keys);
+        assert_eq!(stored(&store).await[..4], [0, 0, 10, 10]);
         drop(store);
         store = open();
         let (kept, start) = (indexes(&store, Filter::default()), store.state.changes_start());
@@ -114,7 +110,8 @@ async fn the_oldest_events_leave_the_disk_in_both_formats() {
 #[tokio::test]
 async fn a_search_that_finds_nothing_ends_its_page_and_goes_on() {
     let (_folder, mut store) = Store::temporary();
-    store.commit(entries(0..900, u64::MAX)).await;
+    // More chunks than a page reads.
+    store.commit(entries(0..66_000, 0)).await;
     let filter = Filter { space: Some("other".into()), ..Filter::default() };
     assert!(store.state.changes().before(&filter, None, 10).unwrap().next.is_some());
     assert_eq!(store.events(&filter), []);
@@ -182,7 +179,7 @@ async fn hours_are_counted_across_restarts_and_end_with_their_pool() {
 #[tokio::test]
 async fn hours_have_the_ranges_that_pods_ask_for() {
     let (_folder, mut store) = Store::temporary();
-    store.commit(vec![commands(1, 0, vec![Command::RaiseVersion(3)])]).await;
+    store.commit(vec![commands(1, 0, vec![Command::RaiseVersion(VERSION)])]).await;
     for (number, hour) in [(1, 5), (2, 5), (3, 6), (4, 7)] {
         let range = v1::InlineRange {
             cidr: "10.0.0.0/24".into(),

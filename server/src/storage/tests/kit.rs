@@ -251,7 +251,7 @@ pub(super) fn replayed(upto: u64) -> u128 {
 /// Applies an entry to a state without storage.
 pub(super) fn replay(state: &mut quorate_state::State, entry: &Entry) {
     let EntryPayload::Normal(Batch(bytes)) = &entry.payload else { return };
-    let decoded = batch::decode(bytes, batch::VERSION).unwrap();
+    let decoded = batch::decode(bytes, quorate_state::VERSION).unwrap();
     for (position, command) in (0..).zip(&decoded.commands) {
         let revision = quorate_state::types::Revision { index: entry.log_id.index, position };
         let at = quorate_state::At { revision, clock: decoded.clock, wall_ms: decoded.wall_ms };

@@ -1,10 +1,10 @@
-//! A copy of the operators' calls, with a limit of its own. It is kept from cluster version 3 on.
+//! A copy of the operators' calls, with a limit of its own.
 
 use quorate_proto::v1;
 use quorate_state::State;
 
 use super::{ChangeLog, Filter, Page, Unsaved};
-use crate::codec::batch;
+use crate::codec::view;
 use crate::storage::keys::EventLog;
 use crate::storage::volume::Database;
 use crate::storage::{Line, LoadError, Options, StateMachine};
@@ -24,29 +24,33 @@ impl Default for CallLog {
 }
 
 impl CallLog {
-    pub(in super::super) fn load(db: &dyn Database) -> Result<CallLog, LoadError> {
-        Ok(ChangeLog::stored(db, EventLog::Calls)?.map(CallLog).unwrap_or_default())
+    /// Reads the log. If old data has none, its calls are only among the `changes`, and count as dropped here.
+    pub(in super::super) fn load(
+        db: &dyn Database,
+        changes: &ChangeLog,
+    ) -> Result<CallLog, LoadError> {
+        if let Some(stored) = ChangeLog::stored(db, EventLog::Calls)? {
+            return Ok(CallLog(stored));
+        }
+        let mut log = CallLog::default();
+        if let Some(last) = changes.closed.back() {
+            log.0.head.dropped = Some(view::revision(last.last().revision));
+            log.0.head.dropped_wall_ms = last.summary.latest_wall_ms;
+        }
+        Ok(log)
     }
 
-    /// Appends the call of the command that `state` has just applied, if it has one. `version` is the cluster's before it.
+    /// Appends the call of the command that `state` has just applied, if it has one.
     pub(in super::super) fn append(
         &mut self,
         call: Option<v1::Event>,
-        (version, state): (u32, &State),
+        state: &State,
         options: &Options,
     ) {
-        if state.cluster().version < batch::THIRD {
-            return;
-        }
-        let head = &mut self.0.head;
-        if let Some(call) = &call {
-            // The calls before an upgrade are only in the log of changes.
-            if version < batch::THIRD && version > 0 {
-                (head.dropped, head.dropped_wall_ms) = (call.revision, call.wall_ms);
-            }
-            if call.operation.iter().any(|it| it.method == RECORD_BACKUP && it.reason.is_empty()) {
-                head.last_backup = Some(call.clone());
-            }
+        if let Some(call) = &call
+            && call.operation.iter().any(|it| it.method == RECORD_BACKUP && it.reason.is_empty())
+        {
+            self.0.head.last_backup = Some(call.clone());
         }
         self.0.append(
             call.into_iter(),
@@ -56,8 +60,8 @@ impl CallLog {
     }
 
     /// Takes what has changed since the last call.
-    pub(in super::super) fn take(&mut self, state: &State) -> Option<Unsaved> {
-        (state.cluster().version >= batch::THIRD).then(|| self.0.take(state))
+    pub(in super::super) fn take(&mut self) -> Unsaved {
+        self.0.take()
     }
 
     pub(in super::super) fn written(&mut self, saved: &Unsaved) {

@@ -68,9 +68,8 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
-    pub(super) fn new(first: Line, in_lines: bool) -> Chunk {
-        let summary =
-            ChunkSummary { in_lines, earliest_wall_ms: u64::MAX, ..ChunkSummary::default() };
+    pub(super) fn new(first: Line) -> Chunk {
+        let summary = ChunkSummary { earliest_wall_ms: u64::MAX, ..ChunkSummary::default() };
         Chunk { first, summary }
     }
 

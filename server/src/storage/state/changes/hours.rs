@@ -13,7 +13,7 @@ use quorate_state::types::PoolKey;
 use quorate_state::{Key, PoolUsage, State};
 
 use super::{decode, with_prefix};
-use crate::codec::change::{self, Decision};
+use crate::codec::change::Decision;
 use crate::storage::volume::{Batch, Database};
 use crate::storage::{LoadError, StateMachine, keys};
 
@@ -26,7 +26,7 @@ const RANGES: usize = 8;
 /// The counts of the present hour, and of earlier ones until they are on the disk.
 #[derive(Debug, Default)]
 pub(in super::super) struct Hours {
-    /// The hour that is being counted, since 1970; `None` at cluster version 1.
+    /// The hour that is being counted, since 1970; `None` before the first command.
     now: Option<u64>,
     rows: BTreeMap<(PoolKey, u64), Row>,
     /// Pools whose hours the next checkpoint has to delete.
@@ -59,8 +59,7 @@ impl Hours {
     pub(in super::super) fn advance(&mut self, state: &State, wall_ms: u64) {
         let hour = wall_ms / HOUR_MS;
         // The clock of a new leader may be a little behind. It must not begin the last hour again.
-        if !change::records_all(state) || self.now.is_some_and(|now| now == hour || now == hour + 1)
-        {
+        if self.now.is_some_and(|now| now == hour || now == hour + 1) {
             return;
         }
         let ended = self.now.replace(hour);

@@ -1,9 +1,7 @@
-//! Events as release 0.1.0 stores them: one line each under its address, and a second key by age.
+//! Converts the history of release 0.1.0 to chunks. That release stored each event as a *line* under its address, and a
+//! second key by age. Data that releases up to 0.4.0 have upgraded can still have such lines, with summaries.
 //!
-//! Cluster version 1 goes on writing them, so that the old release can use the disk. After the upgrade they stay where
-//! they are until they are dropped.
-
-use std::io;
+//! Each batch leaves a database from which the conversion can go on, so a crash only delays it.
 
 use prost::Message;
 use quorate_proto::storage::v1::{ChangesHead, ChunkEvents};
@@ -11,13 +9,52 @@ use quorate_proto::v1;
 use quorate_state::State;
 
 use super::chunk::{Chunk, full_weight};
+use super::log::summaries;
 use super::{damaged, decode, with_prefix};
 use crate::codec::{change, view};
-use crate::storage::volume::{Batch, Database, DatabaseError, Pairs};
-use crate::storage::{Line, LoadError, Options, keys};
+use crate::storage::keys::EventLog::Changes;
+use crate::storage::volume::{Batch, Database, Durability};
+use crate::storage::{LoadError, Options, keys};
+
+/// Most chunks that are written at a time.
+const BATCH: usize = 512;
+
+/// Returns whether there was anything to convert.
+pub(in super::super) fn convert(
+    db: &dyn Database,
+    state: &State,
+    options: &Options,
+) -> Result<bool, LoadError> {
+    if db.get(Changes.head())?.is_none() {
+        let (head, chunks) = summarize(db, state, options)?;
+        let mut batch = Batch::default();
+        batch.put(Changes.head(), head.encode_to_vec());
+        for chunk in chunks {
+            batch.put(Changes.summary(chunk.first), chunk.summary.encode_to_vec());
+        }
+        db.write(batch, Durability::Table)?;
+    } else if with_prefix(db, keys::AGES).next().is_none() {
+        return Ok(false);
+    }
+    let mut left = summaries(db, Changes)?;
+    left.retain(|chunk| chunk.summary.in_lines);
+    for part in left.chunks_mut(BATCH) {
+        let mut batch = Batch::default();
+        for chunk in part {
+            chunk.summary.in_lines = false;
+            batch.put(Changes.chunk(chunk.first), events_of(db, chunk, state)?.encode_to_vec());
+            batch.put(Changes.summary(chunk.first), chunk.summary.encode_to_vec());
+        }
+        db.write(batch, Durability::Table)?;
+    }
+    let mut batch = Batch::default();
+    batch.delete_range(keys::HISTORIES, Changes.summaries());
+    db.write(batch, Durability::Table)?;
+    Ok(true)
+}
 
 /// Divides the lines into chunks. Reads them all, in the order of their keys.
-pub(super) fn summarize(
+fn summarize(
     db: &dyn Database,
     state: &State,
     options: &Options,
@@ -26,7 +63,9 @@ pub(super) fn summarize(
     for pair in with_prefix(db, keys::AGES) {
         let line = keys::parse_age(&pair?.0)?;
         if count.is_multiple_of(full) {
-            chunks.push(Chunk::new(line, true));
+            let mut chunk = Chunk::new(line);
+            chunk.summary.in_lines = true;
+            chunks.push(chunk);
         }
         count += 1;
     }
@@ -39,7 +78,8 @@ pub(super) fn summarize(
         chunks[..following].last_mut().ok_or_else(damaged)?.add(&event, value.len(), state.clock());
     }
     // The disk does not say whether lines were dropped. That is assumed if the log is full.
-    let mut head = ChangesHead::default();
+    let gaps = decode::<ChangesHead>(&db.get(keys::STATE_GAPS)?.unwrap_or_default())?.gaps;
+    let mut head = ChangesHead { gaps, ..ChangesHead::default() };
     if count + full > options.history_limit {
         let first = chunks.first();
         let revision = first.map_or(state.cluster().revision, |chunk| chunk.first.revision);
@@ -49,56 +89,15 @@ pub(super) fn summarize(
     Ok((head, chunks.into_iter().map(Chunk::sorted).collect()))
 }
 
-/// The events of a chunk, or only those of one address, which saves a disk read for each other one. `None` if some are
-/// missing.
-pub(super) fn read(
-    db: &dyn Database,
-    chunk: &Chunk,
-    address: Option<&str>,
-) -> Result<Option<Vec<v1::Event>>, LoadError> {
-    let (mut events, mut count) = (Vec::new(), 0);
-    for pair in ages(db, chunk.first, chunk.last()) {
+fn events_of(db: &dyn Database, chunk: &Chunk, state: &State) -> Result<ChunkEvents, LoadError> {
+    let mut events = Vec::new();
+    for (_, pair) in (0..chunk.summary.events).zip(db.scan(&keys::age(chunk.first))) {
         let (key, value) = pair?;
         let (line, of) = (keys::parse_age(&key)?, keys::parse_age_value(&value)?);
-        count += 1;
-        if address.is_none_or(|address| address == of.address.to_string()) {
-            let Some(value) = db.get(&keys::history(&of.space, of.address, line))? else {
-                return Ok(None);
-            };
-            events.push(v1::Event { ordinal: line.ordinal, ..decode(&value)? });
-        }
+        let value = db.get(&keys::history(&of.space, of.address, line))?.ok_or_else(damaged)?;
+        let mut event = v1::Event { ordinal: line.ordinal, ..decode(&value)? };
+        change::complete_pools(&mut event, state);
+        events.push(event);
     }
-    Ok((count == chunk.summary.events).then_some(events))
-}
-
-/// Writes those of the encoded events that follow `after`.
-pub(super) fn put(batch: &mut Batch, encoded: &[u8], after: Line) -> io::Result<()> {
-    let events = ChunkEvents::decode(encoded)?.events;
-    for event in events.iter().filter(|event| Line::of(event) > after) {
-        let (line, address) = (Line::of(event), event.address.parse().map_err(io::Error::other)?);
-        batch.put(keys::history(&event.space, address, line), event.encode_to_vec());
-        batch.put(keys::age(line), keys::age_value(&event.space, address));
-    }
-    Ok(())
-}
-
-/// Deletes `last` and all older lines.
-pub(super) fn delete_up_to(
-    db: &dyn Database,
-    batch: &mut Batch,
-    last: Line,
-) -> Result<(), DatabaseError> {
-    for pair in ages(db, Line::default(), last) {
-        let (key, value) = pair?;
-        if let (Ok(line), Ok(of)) = (keys::parse_age(&key), keys::parse_age_value(&value)) {
-            batch.delete(keys::history(&of.space, of.address, line));
-        }
-    }
-    batch.delete_range(keys::AGES, [&keys::age(last)[..], &[0]].concat());
-    Ok(())
-}
-
-fn ages(db: &dyn Database, first: Line, last: Line) -> Pairs<'_> {
-    let (pairs, last) = (db.scan(&keys::age(first)), keys::age(last));
-    Box::new(pairs.take_while(move |pair| pair.as_ref().map_or(true, |(key, _)| **key <= *last)))
+    Ok(ChunkEvents { events })
 }

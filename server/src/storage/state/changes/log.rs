@@ -10,11 +10,11 @@ use quorate_state::State;
 use quorate_state::types::ClusterTime;
 
 use super::chunk::{Chunk, full_weight};
-use super::{Start, Unsaved, decode, gaps, lines, with_prefix};
-use crate::codec::{change, parse};
+use super::{Start, Unsaved, decode, gaps, with_prefix};
+use crate::codec::parse;
 use crate::storage::keys::EventLog;
 use crate::storage::volume::Database;
-use crate::storage::{Line, LoadError, Options, keys};
+use crate::storage::{Line, LoadError, Options};
 
 const DAY_NS: u64 = 86_400 * 1_000_000_000;
 /// Number of the field `ChunkEvents.events`.
@@ -37,40 +37,21 @@ pub(in super::super) struct ChangeLog {
     taken: Line,
     /// Chunks that the next checkpoint has to delete.
     dropped: Vec<Arc<Chunk>>,
-    /// Whether the database has the summaries. At cluster version 1 it has not.
-    has_summaries: bool,
 }
 
 impl ChangeLog {
-    /// Reads the summaries, or makes them if the database has none.
-    pub(in super::super) fn load(
-        db: &dyn Database,
-        state: &State,
-        options: &Options,
-    ) -> Result<ChangeLog, LoadError> {
-        let mut log = match ChangeLog::stored(db, EventLog::Changes)? {
-            Some(log) => log,
-            None => {
-                let (head, chunks) = lines::summarize(db, state, options)?;
-                ChangeLog::of(EventLog::Changes, head, chunks)
-            }
-        };
-        if log.head.gaps.is_empty()
-            && let Some(stored) = db.get(keys::STATE_GAPS)?
-        {
-            log.head.gaps = decode::<ChangesHead>(&stored)?.gaps;
-        }
-        Ok(log)
+    /// Reads the summaries.
+    pub(in super::super) fn load(db: &dyn Database) -> Result<ChangeLog, LoadError> {
+        Ok(ChangeLog::stored(db, EventLog::Changes)?.unwrap_or_default())
     }
 
-    /// Reads a log, if the database has its summaries.
+    /// Reads a log, if the database has it.
     pub(super) fn stored(
         db: &dyn Database,
         which: EventLog,
     ) -> Result<Option<ChangeLog>, LoadError> {
         let Some(head) = db.get(which.head())? else { return Ok(None) };
-        let log = ChangeLog::of(which, decode(&head)?, summaries(db, which)?);
-        Ok(Some(ChangeLog { has_summaries: true, ..log }))
+        Ok(Some(ChangeLog::of(which, decode(&head)?, summaries(db, which)?)))
     }
 
     pub(super) fn empty(which: EventLog) -> ChangeLog {
@@ -94,16 +75,14 @@ impl ChangeLog {
         state: &State,
         options: &Options,
     ) {
-        let (now, in_lines) = (state.clock(), !change::records_all(state));
+        let now = state.clock();
         // A chunk is as old as its last event. In a quiet cluster it would keep the others for months.
-        let is_over = |chunk: &Chunk| {
-            chunk.summary.clock_ns / DAY_NS != now.0 / DAY_NS || chunk.summary.in_lines != in_lines
-        };
+        let is_over = |chunk: &Chunk| chunk.summary.clock_ns / DAY_NS != now.0 / DAY_NS;
         if self.open.as_ref().is_some_and(|(chunk, _)| is_over(chunk)) {
             self.close();
         }
         for event in events {
-            let new = || (Chunk::new(Line::of(&event), in_lines), Vec::new());
+            let new = || (Chunk::new(Line::of(&event)), Vec::new());
             let (chunk, encoded) = self.open.get_or_insert_with(new);
             let before = encoded.len();
             prost::encoding::message::encode(EVENTS_FIELD, &event, encoded);
@@ -113,7 +92,7 @@ impl ChangeLog {
             }
         }
         // Ages are in cluster time, so that a wall clock that jumps drops nothing.
-        let age_ns = if in_lines { u64::MAX } else { options.history_days.saturating_mul(DAY_NS) };
+        let age_ns = options.history_days.saturating_mul(DAY_NS);
         self.trim(options.history_limit, ClusterTime(now.0.saturating_sub(age_ns)));
     }
 
@@ -183,26 +162,17 @@ impl ChangeLog {
     }
 
     /// Takes what has changed since the last call.
-    pub(in super::super) fn take(&mut self, state: &State) -> Unsaved {
-        let (after, with_summaries) = (self.taken, change::records_all(state));
-        let is_upgrade = with_summaries && !self.has_summaries;
-        self.has_summaries = with_summaries;
+    pub(in super::super) fn take(&mut self) -> Unsaved {
+        let after = self.taken;
         let last = self.chunks().next_back().map_or(after, Chunk::last);
         self.taken = last;
         let (open, events) = self.recent();
         let newest_first = self.closed.iter().chain(&open).rev();
-        let in_lines = self.chunks().take_while(|chunk| chunk.summary.in_lines);
         Unsaved {
-            after,
-            chunks: newest_first
-                .take_while(|chunk| is_upgrade || chunk.last() > after)
-                .cloned()
-                .collect(),
+            chunks: newest_first.take_while(|chunk| chunk.last() > after).cloned().collect(),
             events,
             last_closed: self.closed.back().map(|chunk| chunk.first),
-            lines: in_lines.map(|chunk| chunk.summary.events).sum(),
             head: self.head.clone(),
-            with_summaries,
             which: self.which,
             dropped: std::mem::take(&mut self.dropped),
         }
@@ -214,7 +184,7 @@ impl ChangeLog {
     }
 }
 
-fn summaries(db: &dyn Database, which: EventLog) -> Result<Vec<Chunk>, LoadError> {
+pub(super) fn summaries(db: &dyn Database, which: EventLog) -> Result<Vec<Chunk>, LoadError> {
     let prefix = which.summaries();
     let chunks = with_prefix(db, &prefix).map(|pair| {
         let (key, value) = pair?;

@@ -6,7 +6,7 @@
 //! - `chunk`: summaries; `filter`: what a search asks for.
 //! - `log`: appends and drops events; `unsaved`: writes that to the database.
 //! - `calls`: a second log with the calls of operators, which allocations do not push out.
-//! - `lines`: how events are stored at cluster version 1.
+//! - `lines`: converts the history of the first release.
 //! - `search`: reads events; `gaps`: times whose events were lost.
 //! - `rewind`: the map of a past time, from the `moves` in the summaries.
 //! - `hours`: hourly counts of each pool.
@@ -21,7 +21,7 @@ mod chunk;
 mod filter;
 mod gaps;
 mod hours;
-mod lines;
+pub(super) mod lines;
 mod log;
 mod moves;
 mod rewind;

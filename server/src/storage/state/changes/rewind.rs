@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use quorate_proto::v1;
 
+use super::Search;
 use super::chunk::Chunk;
 use super::moves::{self, Move, SpaceHash};
-use super::{Filter, Search};
 use crate::storage::LoadError;
 
 /// The search for samples ends after it has decoded this many chunks, or remembers this many addresses.
@@ -77,7 +77,7 @@ impl Search<'_> {
     ) -> Result<(), LoadError> {
         let mut blocks = Blocks { space: moves::hash(space), all };
         let chunks: Vec<&Chunk> = self.chunks().collect();
-        let events = |chunk| self.events(chunk, &Filter::default());
+        let events = |chunk| self.events(chunk);
         // The last event of that time is where undoing ends, even if a clock went back before it.
         let ends_in = chunks.iter().rposition(|chunk| chunk.summary.earliest_wall_ms <= at_ms);
         let (earlier, later) = chunks.split_at(ends_in.map_or(0, |at| at + 1));

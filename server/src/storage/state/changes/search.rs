@@ -14,8 +14,7 @@ use quorate_state::types::Revision;
 use super::super::database::Database;
 use super::super::memory::Memory;
 use super::chunk::Chunk;
-use super::{ChangeLog, Filter, damaged, decode, lines};
-use crate::codec::change;
+use super::{ChangeLog, Filter, damaged, decode};
 use crate::storage::keys::EventLog;
 use crate::storage::{Line, LoadError, StateMachine};
 
@@ -187,8 +186,8 @@ impl Search<'_> {
             if reads >= PAGE_READS {
                 return page(events, reached);
             }
-            let mut found = self.events(chunk, filter)?;
-            reads += 1 + if chunk.summary.in_lines { found.len() } else { 0 };
+            let mut found = self.events(chunk)?;
+            reads += 1;
             let behind = arrange(chunk, &mut found);
             for event in found.into_iter().filter(|event| filter.matches(event)) {
                 if events.len() >= size || bytes >= PAGE_BYTES {
@@ -204,21 +203,10 @@ impl Search<'_> {
     }
 
     /// The events of a chunk, oldest first; none if it was dropped meanwhile.
-    pub(super) fn events(
-        &self,
-        chunk: &Chunk,
-        filter: &Filter,
-    ) -> Result<Vec<v1::Event>, LoadError> {
+    pub(super) fn events(&self, chunk: &Chunk) -> Result<Vec<v1::Event>, LoadError> {
         let db = &*self.database.db;
         if let Some(encoded) = self.recent.get(&chunk.first) {
             return Ok(decode::<ChunkEvents>(encoded)?.events);
-        } else if chunk.summary.in_lines {
-            if let Some(mut events) = lines::read(db, chunk, filter.address.as_deref())? {
-                self.machine.read(|state| {
-                    events.iter_mut().for_each(|event| change::complete_pools(event, state));
-                });
-                return Ok(events);
-            }
         } else if let Some(encoded) = db.get(&self.which.chunk(chunk.first))? {
             return Ok(decode::<ChunkEvents>(&encoded)?.events);
         }
