@@ -1,7 +1,5 @@
 //! Reads and writes YAML. The reader takes JSON too, and keeps no more of a document than its caller does.
 
-mod repair;
-
 use std::io::Read;
 
 use serde::Serialize;
@@ -14,7 +12,6 @@ use serde_saphyr::{
 
 use crate::words::excerpt;
 
-pub use repair::repaired;
 pub use serde_saphyr::SerializeError as WriteError;
 
 /// Most lists and mappings inside each other. The objects of Kubernetes have about twenty.
@@ -40,7 +37,7 @@ impl From<serde_saphyr::Error> for Error {
     fn from(error: serde_saphyr::Error) -> Error {
         use serde_saphyr::Error::{
             AliasError, AliasReplayLimitExceeded, Budget, ExternalMessage, IOError,
-            SerdeUnknownField, Unexpected,
+            SerdeUnknownField, TaggedScalarCannotDeserializeIntoString, Unexpected,
         };
         let mut cause = &error;
         while let AliasError { error, .. } = cause {
@@ -70,6 +67,9 @@ impl From<serde_saphyr::Error> for Error {
                     &format!("unknown field `{field}`, expected one of {expected}"),
                     MAX_MESSAGE,
                 )
+            }
+            TaggedScalarCannotDeserializeIntoString { .. } => {
+                "remove the tag, such as !!int, from this value".to_owned()
             }
             IOError { cause } => cause.to_string(),
             other => excerpt(&UserMessageFormatter.format_message(other), MAX_MESSAGE),
@@ -108,29 +108,16 @@ fn options(scalar_bytes: usize, aliases: usize) -> Options {
     }
 }
 
-/// Reads all documents. What only libyaml would take is repaired, and read again.
+/// Reads all documents.
 fn read<T: DeserializeOwned, C: Default + Extend<T>>(
     text: &str,
     adjust: impl FnOnce(&mut Options),
 ) -> Result<C, Error> {
-    use serde_saphyr::Error::{ExternalMessage, TaggedScalarCannotDeserializeIntoString};
     let mut options = options(text.len().saturating_add(MAX_REPEATED), usize::MAX);
     adjust(&mut options);
     let most = &mut options.alias_limits.max_total_replayed_events;
     *most = MAX_REPEATED_VALUES.saturating_add(text.len()).min(*most);
-    let read = |text: &str| serde_saphyr::from_str_multiple_with_options(text, options.clone());
-    // These can change a value without an error.
-    if text.contains(repair::OLD_LINE_BREAKS)
-        && let Ok(all) = read(&repaired(text))
-    {
-        return Ok(all);
-    }
-    match read(text) {
-        Err(ExternalMessage { .. } | TaggedScalarCannotDeserializeIntoString { .. }) => {
-            Ok(read(&repaired(text))?)
-        }
-        result => Ok(result?),
-    }
+    Ok(serde_saphyr::from_str_multiple_with_options(text, options)?)
 }
 
 /// Collects the documents of a text that are not empty.

@@ -13,7 +13,7 @@ use crate::moment::Moment;
 pub struct Credential {
     /// Its holder.
     pub identity: Identity,
-    /// Its public key. Unknown if a replica of an earlier release has forwarded the call.
+    /// Its public key. Unknown if the replica that has forwarded the call has not named it.
     pub key: Option<Fingerprint>,
     /// Set if the replicas have signed it. The handshake has then not checked its dates.
     pub enrolled: Option<Enrolled>,

@@ -39,7 +39,7 @@ pub enum HandshakeError {
     NoCertificate,
     /// A node asked to enrol, and the replica wants a certificate.
     #[error(
-        "the replica does not enrol nodes: it needs release 0.3.0 and an authority for nodes \
+        "the replica does not enrol nodes: it needs an authority for nodes \
          (--node-ca-cert and --node-ca-key)"
     )]
     NoEnrolment,

@@ -5,6 +5,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustls::pki_types::UnixTime;
 
+/// The end of the year 9999, which is the last time that RFC 3339 can show.
+const LAST: u64 = 253_402_300_799;
+
 /// A wall clock time in seconds since 1970. Displayed as RFC 3339 in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Moment(u64);
@@ -36,23 +39,8 @@ impl Moment {
 }
 
 impl fmt::Display for Moment {
-    /// Computes the Gregorian date with years that begin in March: the leap day is then the last
-    /// day of a year, and the months follow a linear pattern.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (days, in_day) = (self.0 / 86_400, self.0 % 86_400);
-        let (hour, minute, second) = (in_day / 3_600, in_day / 60 % 60, in_day % 60);
-        // Days since 1 March of the year 0. An era has 400 years.
-        let days = days + 719_468;
-        let (era, day_of_era) = (days / 146_097, days % 146_097);
-        let leap_days = day_of_era / 1_460 - day_of_era / 36_524 + day_of_era / 146_096;
-        let year_of_era = (day_of_era - leap_days) / 365;
-        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        let march_month = (5 * day_of_year + 2) / 153;
-        let day = day_of_year - (153 * march_month + 2) / 5 + 1;
-        let (month, next_year) =
-            if march_month < 10 { (march_month + 3, 0) } else { (march_month - 9, 1) };
-        let year = era * 400 + year_of_era + next_year;
-        write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+        humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(self.0.min(LAST))).fmt(f)
     }
 }
 

@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use std::string::FromUtf8Error;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use quorate_text::encoding;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -17,8 +16,6 @@ pub const MAX_BYTES: usize = 4 << 20;
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each variant is its source")]
 pub enum Error {
-    #[error(transparent)]
-    Encoding(#[from] encoding::Error),
     #[error(transparent)]
     Json(#[from] serde_json::Error),
     #[error(transparent)]
@@ -50,7 +47,7 @@ pub struct CacheFile {
 impl CacheFile {
     /// Parses the content of a file. As in libcni, `null` counts as a missing key.
     pub fn parse(bytes: &[u8]) -> Result<CacheFile, Error> {
-        let mut keys: Map<String, Value> = serde_json::from_str(&encoding::text(bytes)?)?;
+        let mut keys: Map<String, Value> = serde_json::from_slice(bytes)?;
         keys.retain(|_, value| !value.is_null());
         Ok(serde_json::from_value(keys.into())?)
     }

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_proto::limits::MAX_NAME_BYTES;
-use quorate_text::encoding;
 use serde_json::Value;
 
 use super::error::Error;
@@ -166,9 +165,7 @@ fn check_type(ipam: &mut Fields) -> Result<(), Error> {
 }
 
 fn object(stdin: &[u8]) -> Result<Fields, Error> {
-    let text = encoding::text(stdin);
-    let text = text.as_ref().map_or(stdin, |text| text.as_bytes());
-    let value: Value = serde_json::from_slice(text).map_err(Error::NotJson)?;
+    let value: Value = serde_json::from_slice(stdin).map_err(Error::NotJson)?;
     let Value::Object(_) = value else {
         return Err(undecodable("the network configuration", "an object", &value));
     };

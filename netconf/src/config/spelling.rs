@@ -23,50 +23,31 @@ const MIN_PREFIX: usize = 5;
 /// tool's name (`via`), a longer form (`excludeRanges`) or a typing error.
 pub fn meant<'a>(written: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let written = plain(written);
-    if written.is_empty() || written.len() > MAX_CHARS {
+    if written.is_empty() || written.chars().count() > MAX_CHARS {
         return None;
     }
-    let known: Vec<(&str, Vec<char>)> = known.into_iter().map(|key| (key, plain(key))).collect();
-    let text: String = written.iter().collect();
-    let other = OTHER_NAMES.iter().find(|(name, _)| *name == text).map(|(_, key)| *key);
+    let known: Vec<(&str, String)> = known.into_iter().map(|key| (key, plain(key))).collect();
+    let other = OTHER_NAMES.iter().find(|(name, _)| *name == written).map(|(_, key)| *key);
     if let Some((key, _)) = known.iter().find(|(key, _)| Some(*key) == other) {
         return Some(key);
     }
     let close = known.iter().filter_map(|(key, plain)| {
-        let length = plain.len().min(written.len());
+        let length = plain.len().min(written.chars().count());
         let allowed = if length > MIN_PREFIX { 2 } else { 1 };
-        let slips = distance(&written, plain);
+        let slips = strsim::osa_distance(&written, plain);
         (length > 1 && slips <= allowed).then_some((slips, *key))
     });
-    let longer = |(_, plain): &&(&str, Vec<char>)| {
-        plain.len() >= MIN_PREFIX && written.starts_with(plain.as_slice())
+    let longer = |(_, plain): &&(&str, String)| {
+        plain.len() >= MIN_PREFIX && written.starts_with(plain.as_str())
     };
     let nearest = close.min_by_key(|(slips, _)| *slips).map(|(_, key)| key);
     nearest.or_else(|| known.iter().find(longer).map(|(key, _)| *key))
 }
 
 /// The key in lower case, without `-`, `_` and spaces.
-fn plain(key: &str) -> Vec<char> {
+fn plain(key: &str) -> String {
     let letters = key.chars().filter(|c| !matches!(c, '-' | '_' | ' '));
     letters.take(MAX_CHARS + 1).map(|c| c.to_ascii_lowercase()).collect()
-}
-
-/// The number of typing errors between two keys: missing, extra, wrong or swapped characters.
-fn distance(one: &[char], other: &[char]) -> usize {
-    let mut before: Vec<usize> = Vec::new();
-    let mut last: Vec<usize> = (0..=other.len()).collect();
-    for (i, a) in one.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, b) in other.iter().enumerate() {
-            let mut best = (last[j] + usize::from(a != b)).min(last[j + 1] + 1).min(row[j] + 1);
-            if i > 0 && j > 0 && *a == other[j - 1] && one[i - 1] == *b {
-                best = best.min(before[j - 1] + 1);
-            }
-            row.push(best);
-        }
-        before = std::mem::replace(&mut last, row);
-    }
-    last[other.len()]
 }
 
 #[cfg(test)]

@@ -54,8 +54,6 @@ pub(super) fn json(text: &str, error: &serde_json::Error, file: &str) -> String 
 /// Explains why a text is not YAML.
 pub(super) fn yaml(text: &str, error: &yaml::Error) -> String {
     let Some((number, column)) = error.place else { return error.to_string() };
-    // What the reader has repaired is not the cause.
-    let text = yaml::repaired(text);
     let line = text.lines().nth(number.saturating_sub(1)).unwrap_or_default();
     let rest = line.char_indices().nth(column.saturating_sub(1));
     let rest = rest.map_or("", |(at, _)| &line[at..]);
@@ -152,7 +150,7 @@ mod tests {
     fn mistakes_in_yaml_are_named() {
         for (text, expected) in [
             ("a:\n\tb: 1", "line 2: a tab"),
-            ("a: {b: c,\n\td: \"e\" f}", "line 2: invalid trailing content"),
+            ("a: {b: c,\n d: \"e\" f}", "line 2: invalid trailing content"),
             ("```yaml\na: 1\n```", "line 1: a Markdown code fence"),
             ("a: \u{2019}{\n  \"b\": 1,\n  \"c\": 2\n}\u{2019}", "line 1: a typographic quote"),
             ("a:\u{a0}\n  b: 1", "line 1: an invisible character"),

@@ -52,8 +52,8 @@ fn one_table_for_both() {
     ] {
         let config = json!({"cniVersion": "1.0.0", "name": "n", "ipam": ipam}).to_string();
         // As it is, and as an editor of Windows saves it.
-        for config in [config.clone(), format!("\u{feff}{config}\r\n")] {
-            let answer = judge(&config, true, false);
+        for file in [config.clone(), format!("\u{feff}{config}\r\n")] {
+            let answer = judge(&file, true, false);
             let document: Value = serde_json::from_str(&answer.stdout).unwrap();
             let network = &document["networks"][0];
             match (add(&config), expected) {
