@@ -69,9 +69,7 @@ pub(crate) async fn any<R: Rpc>(
     }
     if let Some(home) = &shared.home {
         shared.connections.keep_only(match &answer {
-            Ok((by, response)) => {
-                home.answered(by.clone(), R::header(response), shared.hint.leader())
-            }
+            Ok((by, _)) => home.answered(by.clone()),
             Err(error) => home.failed(error),
         });
     }

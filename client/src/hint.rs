@@ -97,10 +97,10 @@ fn read(file: &Path) -> Option<Endpoint> {
 }
 
 fn write(file: &Path, leader: &Endpoint) -> std::io::Result<()> {
-    let mut temporary = file.as_os_str().to_owned();
-    temporary.push(format!(".{}.tmp", std::process::id()));
+    let folder = file.parent().unwrap_or(Path::new("."));
+    let temporary = tempfile::Builder::new().prefix(".tmp-").tempfile_in(folder)?;
     fs::write(&temporary, format!("{leader}\n"))?;
-    fs::rename(&temporary, file)
+    Ok(temporary.into_temp_path().persist(file)?)
 }
 
 #[cfg(test)]

@@ -3,15 +3,10 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_proto::reason::Reason;
-use quorate_proto::v1::Header;
 use rand::seq::IteratorRandom as _;
 
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
-
-/// The cluster version from which all replicas know every field of this build. An older one would drop
-/// fields of the calls that it forwards.
-const FORWARDS_ALL: u32 = 3;
 
 #[derive(Debug, Default)]
 pub(crate) struct Home(Mutex<Choice>);
@@ -35,14 +30,8 @@ impl Home {
     }
 
     /// Moves to the replica that has answered, and returns the new home.
-    pub(crate) fn answered(
-        &self,
-        by: Endpoint,
-        header: Option<&Header>,
-        leader: Option<Endpoint>,
-    ) -> Option<Endpoint> {
-        let needs_leader = header.is_some_and(|header| header.cluster_version < FORWARDS_ALL);
-        Some(self.lock().home.insert(leader.filter(|_| needs_leader).unwrap_or(by)).clone())
+    pub(crate) fn answered(&self, by: Endpoint) -> Option<Endpoint> {
+        Some(self.lock().home.insert(by).clone())
     }
 
     /// Gives up the home if it may be the cause: its connection can be dead without a sign, and a

@@ -33,7 +33,7 @@ impl From<v1::Attachment> for Attachment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Stamp {
-    /// The node's epoch (see [`crate::epoch`]).
+    /// The node's epoch (see [`crate::machine::epoch`]).
     pub epoch: u64,
     /// CLOCK_BOOTTIME in nanoseconds.
     pub boot_ns: u64,

@@ -8,9 +8,9 @@ use quorate_client::{CallError, Client, Options, OptionsError};
 use quorate_proto::v1;
 
 use crate::host::{self, Pending};
+use crate::machine::seen::Seen;
 use crate::relay::Relay;
 use crate::relay::wire::{Answer, Call, Request};
-use crate::seen::Seen;
 
 /// A node's client of its cluster. Clones share connections, and what they have seen.
 #[derive(Clone, Debug)]
@@ -108,7 +108,7 @@ impl NodeClient {
     fn see(&self, header: Option<&v1::Header>) {
         if let Some(header) = header {
             let mut seen = self.seen();
-            *seen = Seen::after(seen.take(), header);
+            *seen = Some(Seen::after(seen.take(), header));
         }
     }
 

@@ -113,7 +113,6 @@ pub async fn for_claim(
 
 /// Delivers all entries, oldest first.
 pub async fn all(session: &mut Session, bounds: Bounds) -> Delivered {
-    spool::put_back_newer(&session.dir);
     logged(run(session, None, bounds, Lock::Required).await)
 }
 
@@ -350,7 +349,7 @@ fn after_failure(error: &CallError) -> AfterFailure {
         Reason::WrongIncarnation => AfterFailure::Retry,
         // An operator will replace the certificate, and the release is still due then.
         Reason::PermissionDenied => AfterFailure::Retry,
-        // An older server refuses a spooled epoch that a newer one accepts.
+        // The first call of a boot was stale, and the epoch could not be raised.
         Reason::StaleEpoch => AfterFailure::Retry,
         Reason::NotInitialized
         | Reason::NoLeader

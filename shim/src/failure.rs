@@ -92,13 +92,10 @@ fn failure(error: &CallError, subject: &str, cut_short: Option<&str>) -> Failure
 /// The part of the service's message that the plugin's own message lacks.
 fn particulars<'a>(error: &'a CallError, remedy: &str) -> Option<&'a str> {
     let text = match error.reason? {
-        // The message has the counts, then the remedy, then names and commands. Older replicas have another text.
-        Reason::PoolExhausted if !is_unfit(error) => match error.message.split_once(remedy) {
-            Some((_, rest)) if !remedy.is_empty() => rest.trim_start_matches(['.', ' ']),
-            _ => {
-                error.message.split_once("; ").map_or(error.message.as_str(), |(_, advice)| advice)
-            }
-        },
+        // The message has the counts, then the remedy, then names and commands.
+        Reason::PoolExhausted if !is_unfit(error) => {
+            error.message.split_once(remedy)?.1.trim_start_matches(['.', ' '])
+        }
         // These messages name the replica, or what it waits for.
         Reason::NoLeader | Reason::NoMajority | Reason::DiskFull | Reason::StorageFailed => {
             &error.message
@@ -395,11 +392,9 @@ mod tests {
         ];
         error.metadata = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         error.endpoint = "q0".to_owned();
-        for (advice, details) in [
-            ("widen it. Run this", "Run this (from q0)"),
-            ("widen it", "(from q0)"),
-            ("the text of an older replica", "the text of an older replica (from q0)"),
-        ] {
+        for (advice, details) in
+            [("widen it. Run this", "Run this (from q0)"), ("widen it", "(from q0)")]
+        {
             error.message = format!("no free address in p: 61 of 61 in use; {advice}");
             let failure = of_add(&error, "p", None);
             assert_eq!(failure.msg, "POOL_EXHAUSTED pool p: widen it (61/61 used, 0 cooling)");

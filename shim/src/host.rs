@@ -31,7 +31,7 @@ pub trait Host: Send + Sync {
     fn sleep_until(&self, deadline: Instant) -> Pending<'static, ()>;
     /// The content of `/etc/machine-id`.
     fn machine_id(&self) -> String;
-    /// The id of its [hardware](crate::hardware).
+    /// The id of its [hardware](crate::machine::hardware).
     fn hardware_id(&self) -> String;
     /// The kernel boot id.
     fn boot_id(&self) -> String;

@@ -3,14 +3,11 @@
 //!
 //! The contract with the runtime and the network configuration are in `quorate_netconf`. In reading order:
 //! - [`verbs`]: ADD, DEL, CHECK, GC, STATUS, VERSION, one file each.
-//! - [`session`]: the connection to the cluster; [`failure`]: turns its errors into CNI errors; [`rewind`]: handles a
-//!   virtual machine that was restored from a snapshot with memory.
+//! - [`session`]: the connection to the cluster; [`failure`]: turns its errors into CNI errors.
 //! - [`relay`]: sends a call through the agent, which has a connection already.
-//! - [`node`]: the node file; [`machine`]: detects by its [`machine_id`] a clone that still has the original's node file,
-//!   and [`hardware`] one that has its machine id too.
-//! - [`statedir`]: the plugin's state folder. In it are [`epoch`], [`ledger`], [`spool`] (delivered by [`deliver`]),
-//!   [`seen`] and [`breaker`]. `users` finds the record of an address, [`owner`]
-//!   the node name that an attachment belongs to, and [`clusters`] the folders for
+//! - [`node`]: the node file; [`machine`]: which machine the node is, also after a reboot, a rename, a copy or a snapshot.
+//! - [`statedir`]: the plugin's state folder. In it are [`ledger`], [`spool`] (delivered by [`deliver`]) and
+//!   [`breaker`]. `users` finds the record of an address, and [`clusters`] the folders for
 //!   other clusters. [`durable`] and [`lock`] read, write and lock the files; [`attachment`] has types
 //!   that they share; `sweep` removes half-written ones.
 //! - [`kernel`]: boot id, boot time, network namespaces; [`reclaim`]: decides which containers are gone, for GC and
@@ -31,9 +28,7 @@ pub mod clock;
 pub mod clusters;
 pub mod deliver;
 pub mod durable;
-pub mod epoch;
 pub mod failure;
-pub mod hardware;
 pub mod host;
 pub mod imported;
 pub mod kernel;
@@ -41,19 +36,15 @@ pub mod ledger;
 pub mod lock;
 pub mod log;
 pub mod machine;
-pub mod machine_id;
 pub mod node;
 pub mod notice;
 pub mod output;
-pub mod owner;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 pub mod probe;
 pub mod program;
 pub mod reclaim;
 pub mod relay;
-pub mod rewind;
-pub mod seen;
 pub mod session;
 pub mod spool;
 pub mod statedir;

@@ -16,7 +16,7 @@ use quorate_tls::Pem;
 use serde::{Deserialize, Serialize};
 
 use crate::statedir::{self, StateDir};
-use crate::{durable, machine_id};
+use crate::{durable, machine};
 
 /// Enough for a large bundle of CA certificates. A usual node file has a few kilobytes.
 const MAX_BYTES: usize = 256 << 10;
@@ -219,7 +219,7 @@ impl NodeFile {
         let mut node = NodeFile::load_as_written(path)?;
         if node.machine_id.is_empty() {
             // Without any machine id it stays empty, and matches no other machine.
-            node.machine_id = machine_id::read().unwrap_or_default();
+            node.machine_id = machine::id::read().unwrap_or_default();
         }
         Ok(node)
     }
@@ -228,7 +228,7 @@ impl NodeFile {
     fn load_as_written(path: &Path) -> Result<NodeFile, Problem> {
         let mut node: NodeFile = serde_json::from_slice(&bounded::read(path, MAX_BYTES)?)?;
         node.check()?;
-        node.machine_id = machine_id::known(&node.machine_id).unwrap_or_default().to_owned();
+        node.machine_id = machine::id::known(&node.machine_id).unwrap_or_default().to_owned();
         Ok(node)
     }
 

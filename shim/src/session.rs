@@ -9,16 +9,18 @@ use quorate_proto::reason::{Effect, Reason};
 use quorate_proto::v1;
 use tonic::Code;
 
-use crate::attachment::Stamp;
+use crate::attachment::{Attachment, Stamp};
 use crate::breaker::Breaker;
 use crate::client::NodeClient;
 use crate::clock::Instant;
+use crate::kernel;
 use crate::ledger::{self, End};
+use crate::machine::Machine;
+use crate::machine::epoch;
+use crate::machine::seen::{self, Seen};
 use crate::node::{self, NodeFile, Tls};
 use crate::relay::Relay;
-use crate::seen::{self, Seen};
 use crate::statedir::StateDir;
-use crate::{epoch, kernel};
 
 /// Raising a stale epoch once is enough, unless other runs raise it at the same time.
 const MAX_RAISES: u32 = 3;
@@ -300,6 +302,11 @@ impl Session {
         }
     }
 
+    /// This machine.
+    pub fn machine(&self) -> Machine<'_> {
+        Machine { id: &self.node.machine_id, boot_id: &self.boot_id }
+    }
+
     /// Time until the deadline of the run.
     pub fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
@@ -337,11 +344,25 @@ impl Session {
         answer
     }
 
+    /// The allocation that the cluster has for an attachment.
+    pub(crate) async fn held(
+        &mut self,
+        attachment: &Attachment,
+        deadline: Instant,
+    ) -> Result<Option<v1::Allocation>, CallError> {
+        let request =
+            v1::GetAttachmentRequest { caller: None, attachment: Some(attachment.to_wire()) };
+        let answer = self
+            .call(deadline, async |client, left| client.get_attachment(request.clone(), left).await)
+            .await?;
+        Ok(answer.allocation)
+    }
+
     fn record_answer(&mut self) {
         self.breaker.succeeded();
         let seen = self.client.seen().clone();
-        if self.records_outages && seen != self.seen {
-            if let Err(error) = seen::write(&self.dir, seen.as_ref()) {
+        if let Some(newest) = seen.as_ref().filter(|_| self.records_outages && seen != self.seen) {
+            if let Err(error) = seen::write(&self.dir, newest) {
                 tracing::debug!(%error, "cannot record the cluster's newest answer");
             }
             self.seen = seen;

@@ -202,19 +202,6 @@ pub fn set_aside(dir: &StateDir, name: &str, reason: &dyn std::fmt::Display) {
     }
 }
 
-/// Puts back the entries of a newer format that releases up to 0.2.0 have set aside, so that they wait for the release
-/// that wrote them. A late delivery does no harm: its stamp keeps it from ending a newer attachment.
-pub fn put_back_newer(dir: &StateDir) {
-    for name in aside(dir).unwrap_or_default() {
-        let path = dir.spool().join(&name);
-        if durable::is_newer(&path, Kind::Spool)
-            && let Err(error) = fs::rename(&path, path.with_extension(""))
-        {
-            tracing::debug!(name, %error, "cannot put back a spool entry of a newer release");
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::{Attachment, Depth, Entry, PendingCall, Stamp, StateDir};

@@ -2,13 +2,13 @@
 //!
 //! | path | written | content |
 //! | --- | --- | --- |
-//! | `epoch` | durably | the node's epoch and the boot it belongs to: [`crate::epoch`] |
+//! | `epoch` | durably | the node's epoch and the boot it belongs to: [`crate::machine::epoch`] |
 //! | `epoch.lock` | once | locked (flock) while the epoch changes |
 //! | `machine` | durably | the machine that the folder belongs to: [`crate::machine`] |
-//! | `hardware` | by the agent | the hardware that it belongs to: [`crate::hardware`] |
+//! | `hardware` | by the agent | the hardware that it belongs to: [`crate::machine::hardware`] |
 //! | `ledger/` | durably | one file for each attachment that holds addresses: [`crate::ledger`] |
 //! | `users/` | | links from addresses to their ledger records |
-//! | `seen` | in place | the cluster's newest answer: [`crate::seen`] |
+//! | `seen` | in place | the cluster's newest answer: [`crate::machine::seen`] |
 //! | `spool/` | durably | one file for each release or abort that is not delivered yet: [`crate::spool`] |
 //! | `spool/.lock` | once | locked (flock) by the run that delivers |
 //! | `spool/*.bad` | renamed | entries that can never be delivered, for an operator to look at |

@@ -56,7 +56,7 @@ pub(crate) fn remove(dir: &StateDir, record: &Record) {
     }
 }
 
-/// Removes the links whose records are gone, as after the DEL of an older plugin.
+/// Removes the links whose records are gone, as after a DEL that was killed.
 pub(crate) fn sweep(dir: &StateDir) {
     for link in fs::read_dir(dir.path().join(FOLDER)).into_iter().flatten().flatten() {
         if target(dir, &link.path()).is_none_or(|target| !target.exists()) {
@@ -131,7 +131,7 @@ mod tests {
         assert!(!is_used("10.0.0.1/24"), "the record was replaced");
         assert!(is_used("10.0.0.2/24"));
 
-        // The DEL of an older plugin leaves the links.
+        // A DEL that is killed leaves the links.
         fs::remove_file(file_of(&dir, &second)).unwrap();
         assert!(!is_used("10.0.0.2/24"));
         remove(&dir, &second);

@@ -10,7 +10,7 @@ use quorate_scripted::{Call, Server, header, refusal};
 use tonic::Code;
 
 /// Three replicas, of which the first leads. The space of a ping says how they answer.
-fn replicas(cluster_version: u32) -> Vec<Server> {
+fn replicas() -> Vec<Server> {
     let script = move |call| async move {
         let Call::Ping(ping) = call else { unreachable!() };
         match ping.space.as_str() {
@@ -20,7 +20,7 @@ fn replicas(cluster_version: u32) -> Vec<Server> {
             "restored" => {
                 Err(refusal(Code::FailedPrecondition, Reason::WrongIncarnation, "no", &[]))
             }
-            _ => header(v1::Header { leader: "q0".into(), cluster_version, ..Default::default() }),
+            _ => header(v1::Header { leader: "q0".into(), ..Default::default() }),
         }
     };
     (0..3).map(|_| Server::start(script)).collect()
@@ -49,7 +49,7 @@ fn connections(replica: &Server) -> usize {
 
 #[tokio::test]
 async fn clients_spread_over_the_replicas_and_stay_there() {
-    let replicas = replicas(3);
+    let replicas = replicas();
     let clients = Vec::from_iter((0..50).map(|_| client(&replicas)));
     for client in clients.iter().chain(&clients) {
         ping(client, "").await.unwrap();
@@ -62,20 +62,8 @@ async fn clients_spread_over_the_replicas_and_stay_there() {
 }
 
 #[tokio::test]
-async fn it_goes_to_the_leader_while_a_follower_could_drop_fields() {
-    let replicas = replicas(2);
-    for _ in 0..20 {
-        let client = client(&replicas);
-        ping(&client, "").await.unwrap();
-        let before = replicas[0].calls().len();
-        ping(&client, "").await.unwrap();
-        assert_eq!(replicas[0].calls().len(), before + 1);
-    }
-}
-
-#[tokio::test]
 async fn it_moves_after_a_single_attempt_that_decides_nothing() {
-    let replicas = replicas(3);
+    let replicas = replicas();
     let client = client(&replicas);
     let single = client.for_one_attempt(Default::default());
     let home = async || {
@@ -97,7 +85,7 @@ async fn it_moves_after_a_single_attempt_that_decides_nothing() {
 
 #[tokio::test]
 async fn it_moves_once_when_its_replica_is_gone() {
-    let mut replicas = replicas(3);
+    let mut replicas = replicas();
     let client = client(&replicas);
     ping(&client, "").await.unwrap();
     replicas.retain(|replica| replica.calls().is_empty());
@@ -112,7 +100,7 @@ async fn it_moves_once_when_its_replica_is_gone() {
 #[tokio::test]
 async fn it_connects_again_only_after_a_failure_that_the_connection_may_cause() {
     for (space, is_kept) in [("hang", false), ("deny", false), ("restored", true)] {
-        let replicas = replicas(3);
+        let replicas = replicas();
         let client = client(&replicas[..1]);
         ping(&client, "").await.unwrap();
         ping(&client, space).await.unwrap_err();
@@ -125,7 +113,7 @@ async fn it_connects_again_only_after_a_failure_that_the_connection_may_cause() 
 
 #[tokio::test]
 async fn it_asks_a_second_replica_only_after_a_quarter_of_the_budget() {
-    let replicas = replicas(3);
+    let replicas = replicas();
     let options = Options { hedge_after: Some(Duration::from_millis(1)), ..options(&replicas) };
     let (client, started) = (Client::long_lived(options).unwrap(), Instant::now());
     let request = v1::PingRequest { space: "hang".into(), ..Default::default() };

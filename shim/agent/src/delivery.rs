@@ -114,7 +114,6 @@ async fn round(agent: &Agent, busy: &mut Option<OtherDelivery>) -> RoundEnd {
             return RoundEnd::Failed;
         }
     };
-    clusters::folders(&node.state()).iter().for_each(spool::put_back_newer);
     let (end, ()) =
         tokio::join!(deliver_own(agent, busy, node.clone()), deliver_elsewhere(agent, &node));
     end

@@ -45,9 +45,7 @@ enum Error {
         "cannot read a token from {}: {}. Write the output of `quoratectl node invite` into it", .0.display(), .1
     )]
     Token(PathBuf, io::Error),
-    #[error(
-        "the plugin of release 0.3.0 or later is not installed, and older ones cannot use the certificate"
-    )]
+    #[error("the plugin, which is to use the certificate, is not installed yet")]
     Plugin,
     /// Without duration and attempts: health logs every change of the text.
     #[error("{}", .0.message)]
@@ -173,8 +171,7 @@ impl Enrolment<'_> {
     }
 
     async fn enrol(&self, own: &mut OwnCertificate) -> Result<Duration, Error> {
-        let plugin = self.agent.metrics.plugin_version();
-        if !self.agent.health.is_ok(Part::Plugin) || ["0.1.0", "0.2.0"].contains(&plugin.as_str()) {
+        if !self.agent.health.is_ok(Part::Plugin) {
             return Err(Error::Plugin);
         }
         let token = read_token(self.token_file)

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use quorate_client::CallError;
-use quorate_shim::{epoch, node, session};
+use quorate_shim::machine::epoch;
+use quorate_shim::{node, session};
 
 use crate::{install, nodefile, reconcile, report, settings};
 

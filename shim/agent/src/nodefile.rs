@@ -11,7 +11,7 @@ use quorate_client::Endpoint;
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_shim::node::{self, Name, NodeFile, Problem, Tls};
 use quorate_shim::statedir::StateDir;
-use quorate_shim::{durable, machine_id};
+use quorate_shim::{durable, machine};
 use quorate_text::bounded;
 use quorate_tls::{Client, Identity as Certificate, IdentityError, Moment, Pem};
 
@@ -302,7 +302,7 @@ impl NodeFileWriter {
         let read = bounded::read(path, MAX_NAME_BYTES);
         let id = read.as_deref().map(String::from_utf8_lossy).unwrap_or_default();
         // systemd writes this during the first boot, before the id is set.
-        let id = machine_id::known(&id).unwrap_or_default();
+        let id = machine::id::known(&id).unwrap_or_default();
         if id.is_empty() && !self.machine_id_is_missing {
             let error = read.as_ref().err().map(ToString::to_string);
             let path = path.display();

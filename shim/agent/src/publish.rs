@@ -4,7 +4,6 @@
 use std::error::Error;
 use std::time::Duration;
 
-use quorate_client::Effect;
 use quorate_proto::v1;
 use quorate_shim::clock::sleep;
 use quorate_shim::node::{Name, NodeFile};
@@ -70,13 +69,6 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
             ..agent.metrics.status(&agent.dir)
         }),
     };
-    match session.client().publish_status(request, BUDGET).await {
-        Ok(_) => {}
-        // Replicas of release 0.1.0 do not have the call.
-        Err(error) if error.effect == Effect::Refused => {
-            tracing::debug!(%error, "the status was refused")
-        }
-        Err(error) => return Err(error.into()),
-    }
+    session.client().publish_status(request, BUDGET).await?;
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Reports this node's ledger to the cluster.
 //!
-//! From cluster version 4 on, the cluster records each running container that it lacks. A difference that remains is logged
+//! The cluster records each running container that it lacks. A difference that remains is logged
 //! as an error, and keeps the node from pinning a new incarnation of the cluster (`docs/develop/agent.md`).
 
 use std::collections::BTreeMap;
@@ -155,10 +155,8 @@ async fn once(
         (Vec::new(), true)
     };
     let ledger = records::read(&session.dir).map_err(Error::Ledger)?;
-    let (mut records, under_earlier_name): (Vec<Record>, Vec<Record>) =
+    let (records, under_earlier_name): (Vec<Record>, Vec<Record>) =
         ledger.records.into_iter().partition(|record| record.attachment.is_of(&node));
-    // Below cluster version 3, kept addresses make a report unclear, which counts only in its last part.
-    records.sort_by_key(|record| !record.kept.is_empty());
     let mut report = LedgerReport {
         records: records.len(),
         damaged: ledger.damaged.into_iter().map(|(name, _why)| name).collect(),
@@ -326,7 +324,6 @@ pub fn to_wire(record: &Record, gone: bool) -> v1::Claim {
         running: false,
         incarnation: record.incarnation.clone(),
         imported: record.imported,
-        cluster_version: record.cluster_version.unwrap_or(0),
         kept: record
             .kept
             .iter()

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_shim::clock::sleep;
-use quorate_shim::{durable, hardware};
+use quorate_shim::durable;
+use quorate_shim::machine::hardware;
 use tokio::sync::{mpsc, watch};
 
 use crate::agent::{Agent, StopReason};

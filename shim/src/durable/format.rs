@@ -22,15 +22,15 @@ pub(super) const VERSION: u32 = 1;
 pub enum Kind {
     /// The key and the certificate that the agent has got by enrolment.
     Certificate,
-    /// [`crate::epoch`].
+    /// [`crate::machine::epoch`].
     Epoch,
-    /// [`crate::hardware`].
+    /// [`crate::machine::hardware`].
     Hardware,
     /// [`crate::ledger`].
     Ledger,
     /// [`crate::machine`].
     Machine,
-    /// [`crate::seen`].
+    /// [`crate::machine::seen`].
     Seen,
     /// [`crate::clusters`].
     Servers,

@@ -94,7 +94,7 @@ pub fn write_single<T: serde::Serialize>(
 }
 
 /// Whether a newer release wrote the file.
-pub fn is_newer(path: &Path, kind: Kind) -> bool {
+fn is_newer(path: &Path, kind: Kind) -> bool {
     matches!(read::<serde::de::IgnoredAny>(path, kind), Err(ReadError::Newer(_)))
 }
 

@@ -5,6 +5,7 @@
 //! because it does not know the addresses of secondary interfaces.
 
 mod end;
+mod namesake;
 mod record;
 
 use std::path::Path;
@@ -13,6 +14,8 @@ use std::{fs, io};
 use quorate_proto::v1;
 
 pub use self::end::{End, forget, forget_unanswered};
+pub use self::namesake::other_netns;
+pub(crate) use self::namesake::record_by_name;
 pub use self::record::{Held, Kept, Record};
 use crate::attachment::Attachment;
 use crate::durable::{self, Begun, Kind, ReadError};

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::End;
 use crate::attachment::{Attachment, Stamp};
 use crate::kernel::{self, NetnsState};
+use crate::machine::Machine;
 
 /// The ledger record of one attachment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,9 +50,6 @@ pub struct Record {
     /// Whether another plugin gave the addresses. The agent writes these records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
-    /// For those: the version of the cluster that has recorded them, if it is known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cluster_version: Option<u32>,
     /// The addresses that a launcher pod keeps for its guest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<Kept>,
@@ -82,7 +80,6 @@ impl Record {
         let kept = |v1::KeptAddress { cidr, space, spare }| Kept { cidr, space, spare };
         Record {
             routers: routers.filter(|router| !router.is_empty()).cloned().collect(),
-            cluster_version: None,
             result: None,
             is_first: false,
             is_renamed: false,
@@ -147,10 +144,15 @@ impl Record {
             && !allocation.addresses.iter().all(is_recorded)
     }
 
-    /// Whether the allocation has only some of its addresses, as after a conflict in a recovery below cluster version 4.
+    /// Whether the allocation has only some of its addresses, as after a conflict in the recovery of an early release.
     /// The number of the request's `slots` alone proves nothing: the configuration may have gained one.
     pub fn has_more_than(&self, allocation: &v1::Allocation, slots: usize) -> bool {
         (1..slots.min(self.addresses.len())).contains(&allocation.addresses.len())
+    }
+
+    /// The machine that has made it.
+    pub fn maker(&self) -> Machine<'_> {
+        Machine { id: &self.machine_id, boot_id: &self.boot_id }
     }
 
     /// The end that removes this record, but not that of a later ADD.

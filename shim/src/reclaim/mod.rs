@@ -27,9 +27,9 @@ use std::collections::BTreeSet;
 use quorate_proto::{resource_claim, v1};
 
 use crate::attachment::Attachment;
-use crate::hardware;
 use crate::kernel::NetnsState;
 use crate::ledger::{Held, Record};
+use crate::machine::{Machine, MadeIn, hardware};
 use crate::session::Session;
 
 pub use self::claims::Pods;
@@ -172,7 +172,7 @@ pub struct Evidence {
     /// This node.
     pub here: ThisNode,
     /// CLOCK_BOOTTIME after the cluster listed its allocations, in nanoseconds. If an ADD of this boot has a later
-    /// stamp, the machine was restored from a snapshot with memory since (see [`crate::rewind`]).
+    /// stamp, the machine was restored from a snapshot with memory since (see [`crate::machine::rewind`]).
     pub listed_ns: u64,
     /// All records of the node's ledger.
     pub ledger: Vec<Candidate>,
@@ -190,31 +190,14 @@ pub struct Evidence {
     pub pods: Pods,
 }
 
-/// The boot in which an attachment was created.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Boot {
-    Current,
-    Earlier,
-    Unknown,
-}
-
-fn boot_of(candidate: &Candidate, here: &ThisNode) -> Boot {
-    if candidate.boot_id.is_empty() || here.boot_id.is_empty() {
-        return Boot::Unknown;
-    }
-    if candidate.boot_id == here.boot_id { Boot::Current } else { Boot::Earlier }
-}
-
-fn is_of_this_machine(candidate: &Candidate, here: &ThisNode) -> bool {
-    match candidate.machine_id.as_str() {
-        "" => boot_of(candidate, here) == Boot::Current,
-        id => id == here.machine_id,
-    }
+fn origin_of(candidate: &Candidate, here: &ThisNode) -> MadeIn {
+    let maker = Machine { id: &candidate.machine_id, boot_id: &candidate.boot_id };
+    Machine { id: &here.machine_id, boot_id: &here.boot_id }.origin_of(maker)
 }
 
 /// Whether it was created on this machine since its last boot.
 pub fn is_of_this_boot(candidate: &Candidate, here: &ThisNode) -> bool {
-    is_of_this_machine(candidate, here) && boot_of(candidate, here) == Boot::Current
+    origin_of(candidate, here) == MadeIn::ThisBoot
 }
 
 /// Whether it was created after the snapshot from which this machine was restored since.
@@ -308,14 +291,11 @@ pub fn judge(candidate: &Candidate, evidence: &Evidence) -> Verdict {
 }
 
 fn on_this_machine(candidate: &Candidate, evidence: &Evidence) -> Verdict {
-    let here = &evidence.here;
-    if !is_of_this_machine(candidate, here) {
-        return Verdict::Keep(Keep::OtherMachine);
-    }
-    match boot_of(candidate, here) {
-        Boot::Unknown => Verdict::Keep(Keep::BootUnknown),
-        Boot::Earlier => of_an_earlier_boot(candidate, evidence),
-        Boot::Current => of_this_boot(candidate, evidence),
+    match origin_of(candidate, &evidence.here) {
+        MadeIn::OtherMachine | MadeIn::TwinMachine => Verdict::Keep(Keep::OtherMachine),
+        MadeIn::UnknownBoot => Verdict::Keep(Keep::BootUnknown),
+        MadeIn::EarlierBoot => of_an_earlier_boot(candidate, evidence),
+        MadeIn::ThisBoot => of_this_boot(candidate, evidence),
     }
 }
 
@@ -325,13 +305,9 @@ fn on_this_machine(candidate: &Candidate, evidence: &Evidence) -> Verdict {
 /// removed too once their container cannot exist here. The cluster holds no addresses for them, so there is nothing
 /// left for an operator to decide.
 pub fn judge_record(candidate: &Candidate, evidence: &Evidence) -> Verdict {
-    match on_this_machine(candidate, evidence) {
-        Verdict::Keep(Keep::OtherMachine)
-            if boot_of(candidate, &evidence.here) == Boot::Earlier =>
-        {
-            of_an_earlier_boot(candidate, evidence)
-        }
-        other => other,
+    match origin_of(candidate, &evidence.here) {
+        MadeIn::OtherMachine => of_an_earlier_boot(candidate, evidence),
+        _ => on_this_machine(candidate, evidence),
     }
 }
 

@@ -27,10 +27,10 @@ use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
 use crate::ledger::{self, End, Record};
-use crate::machine::{self, Changed};
+use crate::machine::{self, Changed, epoch, rewind};
 use crate::session::{self, EpochPolicy, Reached, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
-use crate::{breaker, clusters, epoch, failure, host, imported, kernel, log, owner, rewind};
+use crate::{breaker, clusters, failure, host, imported, kernel, log};
 
 /// How many spooled calls an ADD delivers: few enough not to delay a pod's start.
 const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) };
@@ -77,7 +77,7 @@ pub(super) async fn run(
     let is_cut_short = session.breaker.is_open() && budget > breaker::ADD_BUDGET;
     let budget = if is_cut_short { breaker::ADD_BUDGET } else { budget };
     let call = Call {
-        attachment: owner::of(
+        attachment: machine::name::owner_of(
             &session.dir,
             invocation.attachment(),
             session.node.identity(),
@@ -91,7 +91,7 @@ pub(super) async fn run(
         pools,
         set_by_driver,
     };
-    if let Some(living) = owner::other_netns(&session.dir, &call.attachment, &netns) {
+    if let Some(living) = ledger::other_netns(&session.dir, &call.attachment, &netns) {
         let (container, given, living) = (&invocation.env.container_id, &netns.path, &living.path);
         let text = format!(
             "container {container} already has addresses in network namespace {living}, which still exists; this ADD \
@@ -513,7 +513,7 @@ impl Call {
     /// After a DEL has met this ADD, only the cluster knows which came last. If the attachment has ended, this removes
     /// the record again and returns true. Without an answer the record stays for the agent.
     async fn forget_if_ended(&self, session: &mut Session) -> bool {
-        let held = rewind::held(session, &self.attachment, self.deadline).await;
+        let held = session.held(&self.attachment, self.deadline).await;
         let has_ended = matches!(held, Ok(None));
         if has_ended {
             self.forget(session);

@@ -33,15 +33,10 @@ pub(super) fn result_of(
             "" => configured,
             text => Some(parse_ip(text).ok_or_else(|| malformed("gateway", text))?),
         };
-        // A cluster below version 4 does not know that the bridge takes this address.
+        // The pod may have had it before its network became a bridge that is its gateway.
         if addressing.bridge_address(address) == Some(net.addr()) {
-            let text = format!(
-                "the bridge takes {0} itself, because it is the gateway. Run {1}, or for a pool with perNode, add 1 to \
-                 perNode.exclude. Cluster version 4 keeps it from new pods by itself",
-                net.addr(),
-                addressing.reserve(&net.addr().to_string())
-            );
-            let remedy = "keep this address from pods, then delete the pod";
+            let text = format!("the bridge takes {} itself, because it is the gateway", net.addr());
+            let remedy = "delete the pod";
             return Err(failure::of_node("ADDRESS_IS_GATEWAY", &addressing.label(), remedy, &text));
         }
         result.ips.push(Ip { address: net, gateway });

@@ -15,7 +15,7 @@ use super::call_summary::CallSummary;
 use super::{CHECK_BUDGET, Invocation};
 use crate::attachment::Attachment;
 use crate::statedir::StateDir;
-use crate::{breaker, failure, ledger, log, owner, rewind};
+use crate::{breaker, failure, ledger, log, machine};
 
 pub(super) async fn run(
     invocation: &mut Invocation,
@@ -42,13 +42,13 @@ pub(super) async fn run(
     if session.breaker.is_open() {
         budget = budget.min(breaker::ADD_BUDGET);
     }
-    let attachment = owner::of(
+    let attachment = machine::name::owner_of(
         &session.dir,
         invocation.attachment(),
         session.node.identity(),
         &session.node.machine_id,
     );
-    let answer = rewind::held(&mut session, &attachment, invocation.deadline(budget)).await;
+    let answer = session.held(&attachment, invocation.deadline(budget)).await;
     summary.add_session(&session);
     let held = match answer.map_err(|error| failure::of_call(&error)) {
         Ok(held) => held,

@@ -16,13 +16,13 @@ use crate::attachment::{Attachment, Stamp};
 use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::ledger::{self, End};
-use crate::machine::{self, Changed};
+use crate::machine::{self, Changed, epoch, hardware, rewind};
 use crate::node::NodeFile;
 use crate::reclaim::Keep;
 use crate::session::{EpochPolicy, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
 use crate::statedir::StateDir;
-use crate::{breaker, clusters, epoch, failure, hardware, kernel, owner, rewind};
+use crate::{breaker, clusters, failure, kernel};
 
 /// How many other spooled calls a DEL delivers.
 const DELIVERY: Bounds = Bounds { entries: 32, time: Duration::from_millis(500) };
@@ -76,7 +76,7 @@ async fn release_or_spool(
             }
             let (own, servers) = (invocation.attachment(), &invocation.network.servers);
             let dir = clusters::folder_without_node_file(dir, &own, servers);
-            let attachment = owner::of(&dir, own, v1::Node::default(), "");
+            let attachment = machine::name::owner_of(&dir, own, v1::Node::default(), "");
             if is_of_another(invocation, summary, &dir, &attachment)
                 || is_of_original(summary, &dir, &attachment)
             {
@@ -96,7 +96,7 @@ async fn release_or_spool(
     let servers = clusters::holding(&node, &attachment, &invocation.network.servers);
     let dir = clusters::folder(&node, &servers).unwrap_or_else(|| node.state());
     clusters::record_servers(&dir, &servers);
-    let attachment = owner::of(&dir, attachment, node.identity(), &node.machine_id);
+    let attachment = machine::name::owner_of(&dir, attachment, node.identity(), &node.machine_id);
     if is_of_another(invocation, summary, &dir, &attachment)
         || is_of_original(summary, &dir, &attachment)
     {
@@ -129,12 +129,7 @@ fn leave_alone(summary: &mut CallSummary, dir: StateDir, changed: &Changed) {
 
 /// Whether this disk has come from other hardware, and the attachment is not from this boot. It may still run there.
 fn is_of_original(summary: &mut CallSummary, dir: &StateDir, attachment: &Attachment) -> bool {
-    let path = dir.ledger().join(attachment.file_name());
-    let is_of_this_boot =
-        |record: ledger::Record| kernel::boot_id().is_ok_and(|it| it == record.boot_id);
-    if ledger::read(&path).ok().flatten().is_some_and(is_of_this_boot)
-        || !hardware::has_changed(dir)
-    {
+    if !hardware::may_run_on_original(dir, attachment) {
         return false;
     }
     tracing::warn!("not releasing any addresses: {}", Keep::OtherHardware.text());
@@ -152,7 +147,7 @@ fn is_of_another(
     attachment: &Attachment,
 ) -> bool {
     let ended = kernel::netns(&invocation.env.netns);
-    let Some(living) = owner::other_netns(dir, attachment, &ended) else { return false };
+    let Some(living) = ledger::other_netns(dir, attachment, &ended) else { return false };
     tracing::warn!(
         ended = ended.path,
         living = living.path,

@@ -18,11 +18,12 @@ use crate::attachment::{Attachment, Stamp};
 use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::ledger::{End, Record};
+use crate::machine::epoch;
 use crate::reclaim::cluster::{self, Listed};
 use crate::reclaim::{self, Release, Verdict, records};
 use crate::session::{EpochPolicy, Session, StampedError};
 use crate::statedir::StateDir;
-use crate::{breaker, epoch, failure};
+use crate::{breaker, failure};
 
 /// Most elements in the runtime's list.
 const MAX_VALID: usize = 100_000;

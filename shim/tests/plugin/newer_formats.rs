@@ -36,16 +36,6 @@ fn spool_entries_wait_and_do_not_hold_up_later_ones() {
 }
 
 #[test]
-fn spool_entries_that_an_older_release_set_aside_are_put_back() {
-    let server = Server::healthy();
-    let node = Node::of(&server);
-    newer(&node, "spool", "spool/0-a.release.bad");
-    fs::write(node.state().join("spool/0-b.release.bad"), "quorate-spool 1 torn").unwrap();
-    node.add_one().assert_ok();
-    assert_eq!(node.names("spool"), ["0-a.release", "0-b.release.bad"]);
-}
-
-#[test]
 fn epoch_and_machine_stay_and_this_release_keeps_its_own() {
     let server = Server::healthy();
     let mut node = Node::of(&server);

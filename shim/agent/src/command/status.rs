@@ -7,10 +7,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use quorate_shim::breaker::Breaker;
+use quorate_shim::kernel;
+use quorate_shim::machine::epoch;
 use quorate_shim::node::NodeFile;
 use quorate_shim::spool::{self, PendingCall};
 use quorate_shim::statedir::StateDir;
-use quorate_shim::{epoch, kernel};
 
 use self::view::{
     BreakerView, EntryView, EpochView, LedgerView, NodeFileView, Overview, PluginView, SpoolView,

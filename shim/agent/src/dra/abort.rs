@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use quorate_shim::attachment::{Attachment, Stamp};
 use quorate_shim::clock::timeout;
+use quorate_shim::kernel;
 use quorate_shim::ledger::{self, End};
+use quorate_shim::machine::epoch;
 use quorate_shim::node::NodeFile;
 use quorate_shim::spool::{self, Entry, PendingCall};
 use quorate_shim::statedir::StateDir;
-use quorate_shim::{epoch, kernel};
 
 use super::request::Preparation;
 use super::turns::Turn;

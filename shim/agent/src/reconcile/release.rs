@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_proto::v1;
 use quorate_shim::attachment::{Attachment, Stamp};
 use quorate_shim::ledger::{End, Record};
-use quorate_shim::rewind;
+use quorate_shim::machine::rewind;
 use quorate_shim::session::{Session, StampedError};
 
 use super::decisions::Decision;

@@ -9,6 +9,7 @@ use std::io;
 use quorate_proto::{resource_claim, v1};
 use quorate_shim::attachment::Stamp;
 use quorate_shim::ledger::{self, Record};
+use quorate_shim::machine::{Machine, MadeIn};
 use quorate_shim::session::Session;
 use quorate_shim::{clusters, spool};
 
@@ -16,9 +17,6 @@ use super::rules::pod_of_claim;
 use super::runtimes::Running;
 use super::{Reconciler, nanoseconds, records};
 use crate::dra::LAST_MOMENT;
-
-/// The first cluster version that records a running pod under the new name of its node.
-const RECORDS_REPORTS: u32 = 4;
 
 impl Reconciler {
     /// Before the ledger is read for a report, whose first answer this is. Returns false if running pods may still lack a record.
@@ -29,9 +27,7 @@ impl Reconciler {
     ) -> bool {
         let header = answer.header.clone().unwrap_or_default();
         let mut done = take_from_other_endpoints(session, &header.incarnation);
-        if header.cluster_version >= RECORDS_REPORTS {
-            done = done.and(take_from_earlier_names(session, &self.running, answer.awaited));
-        }
+        done = done.and(take_from_earlier_names(session, &self.running, answer.awaited));
         if answer.awaited {
             let cached = self.cached_records(session).await;
             done = done.and(cached.and_then(|all| write_lost(session, all)).map(drop));
@@ -63,7 +59,8 @@ pub(super) fn restore_lost(
     let known: BTreeSet<String> = ledger.iter().map(|it| it.attachment.file_name()).collect();
     let is_of_this_boot = |it: &&v1::Allocation| {
         it.origin() == v1::Origin::Unspecified
-            && (&it.machine_id, &it.boot_id) == (&session.node.machine_id, &session.boot_id)
+            && session.machine().origin_of(Machine { id: &it.machine_id, boot_id: &it.boot_id })
+                == MadeIn::ThisBoot
     };
     let record = |allocation: &v1::Allocation| {
         let v1::Stamp { epoch, boot_ns } = allocation.latest.unwrap_or_default();
@@ -104,8 +101,7 @@ fn take_from_earlier_names(
 ) -> io::Result<()> {
     let node = session.node.identity();
     for record in records::read(&session.dir)?.records {
-        let is_of_this_boot =
-            (&record.machine_id, &record.boot_id) == (&session.node.machine_id, &session.boot_id);
+        let is_of_this_boot = session.machine().origin_of(record.maker()) == MadeIn::ThisBoot;
         if !record.attachment.is_of(&node)
             && is_of_this_boot
             && (is_awaited || running.has(&record, &session.boot_id))

@@ -118,11 +118,11 @@ fn stopping_waits_for_a_running_delivery_but_not_for_a_silent_server() {
 }
 
 #[test]
-fn an_entry_of_a_newer_release_is_put_back_and_waits() {
+fn an_entry_of_a_newer_release_waits() {
     let server = Server::start();
     let node = Node::new();
     std::fs::create_dir_all(node.dir().spool()).unwrap();
-    std::fs::write(node.dir().spool().join("0-a.release.bad"), "quorate-spool 2\n").unwrap();
+    std::fs::write(node.dir().spool().join("0-a.release"), "quorate-spool 2\n").unwrap();
     let agent = node.run(&[&server.endpoint()]);
     wait_for("a warning", || agent.log().contains("a newer release"));
     node.spool("c1");

@@ -100,7 +100,7 @@ fn the_ledger_is_sent_again_only_if_it_or_the_cluster_has_changed() {
     assert_eq!(sent(), 2);
     *site.fingerprint.lock().unwrap() = vec![2];
     assert_eq!(sent(), 3);
-    // As in a recovery, or with an older release.
+    // As in a recovery.
     site.fingerprint.lock().unwrap().clear();
     assert!(sent() > 6);
 }

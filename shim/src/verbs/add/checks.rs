@@ -11,7 +11,7 @@ use crate::attachment::Stamp;
 use crate::clock::{Instant, sleep};
 use crate::ledger::Record;
 use crate::session::Session;
-use crate::{failure, owner, rewind, users};
+use crate::{failure, machine, users};
 
 /// How long a DEL may take between its release and the removal of its ledger record.
 const DEL_ENDS_WITHIN: Duration = Duration::from_millis(200);
@@ -21,10 +21,10 @@ impl Call {
     /// addresses. This comes before the ADD, because its abort would make the agent's report look outdated.
     pub(super) async fn check_rename(&self, session: &mut Session) -> Result<(), Failure> {
         planted!(RepeatsAddAfterRename => return Ok(()));
-        if !owner::is_renamed(&session.dir, &self.attachment, &session.boot_id) {
+        if !machine::name::is_renamed(&session.dir, &self.attachment, &session.boot_id) {
             return Ok(());
         }
-        let held = rewind::held(session, &self.attachment, self.deadline).await;
+        let held = session.held(&self.attachment, self.deadline).await;
         if held.map_err(|error| self.call_failure(session, &error))?.is_some() {
             return Ok(());
         }

@@ -86,9 +86,6 @@ impl Call {
         if self.is_claim() {
             return skipped("the device of a claim is not in a pod yet");
         }
-        if assigned.iter().any(|it| it.source == AddressSource::Unspecified) {
-            return skipped("it needs cluster version 4: run `quoratectl cluster upgrade`");
-        }
         let needed = Probe::time_needed(settings.wait.unwrap_or(probe::ANNOUNCING));
         let Some(spare_time) =
             self.deadline.saturating_duration_since(Instant::now()).checked_sub(needed)

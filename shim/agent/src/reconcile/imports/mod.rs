@@ -273,8 +273,7 @@ fn record(
         let v1::Stamp { epoch, boot_ns } = allocation.latest.unwrap_or_default();
         let stamp = Stamp { epoch, boot_ns };
         let record = Record::of(allocation.clone(), stamp, listed.header.incarnation.clone());
-        let cluster_version = Some(listed.header.cluster_version).filter(|version| *version > 0);
-        let mut record = Record { cluster_version, ..record }
+        let mut record = record
             .with_routers(containers.result_of(&attachment).map_or(&[], |result| &result.routers));
         let old = written.get(&attachment).copied();
         if let Some(old) = old {

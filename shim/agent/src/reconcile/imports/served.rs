@@ -18,7 +18,7 @@ use super::{Address, is_foreign};
 pub(super) struct Served {
     /// The ranges of the handovers, with their spaces.
     handovers: Vec<(String, IpNet)>,
-    /// The answers for single addresses. Clusters before release 0.3.0 give none.
+    /// The answers for single addresses.
     answers: BTreeMap<(String, IpAddr), v1::Service>,
 }
 

@@ -42,7 +42,6 @@ struct Epochs {
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) incarnation: String,
-    pub(crate) version: u32,
     pub(crate) allocations: Vec<v1::Allocation>,
     /// It wants foreign addresses in reports.
     pub(crate) recovering: bool,
@@ -65,7 +64,6 @@ pub(crate) struct State {
     pub(crate) collected: Vec<v1::CollectRequest>,
     pub(crate) reports: Vec<v1::ReportRequest>,
     pub(crate) ends: Vec<End>,
-    /// It refuses them, as a replica of release 0.1.0 does.
     pub(crate) statuses: Vec<v1::AgentStatus>,
     /// The machine id and the earlier names in the last of them.
     pub(crate) sender: (String, Vec<v1::Node>),
@@ -187,13 +185,12 @@ impl State {
             Call::Collect(request) => (Reply::Done, self.collect(&request)),
             Call::ConfirmImports(request) => (Reply::Done, self.confirm(*request)),
             Call::Report(request) => (Reply::Done, self.report(*request)),
-            other => {
-                if let Call::PublishStatus(request) = other {
-                    self.statuses.extend(request.status);
-                    self.sender = (request.machine_id, request.earlier_names);
-                }
-                (Reply::Refuse(Code::Unimplemented, None), own)
+            Call::PublishStatus(request) => {
+                self.statuses.extend(request.status);
+                self.sender = (request.machine_id, request.earlier_names);
+                (Reply::Done, own)
             }
+            _ => (Reply::Refuse(Code::Unimplemented, None), own),
         }
     }
 
@@ -244,8 +241,7 @@ impl State {
         all.retain(|held| held.attachment.as_ref().unwrap().node == request.node);
         let (allocations, next_page_token) = page(&all, &request.page_token);
         let revision = Some(v1::Revision { index: 9, position: 0 });
-        let cluster_version = self.version;
-        let header = Some(v1::Header { revision, cluster_version, ..Default::default() });
+        let header = Some(v1::Header { revision, ..Default::default() });
         let handovers = self.handovers.clone();
         let known = &self.service;
         let service = |one: &v1::ForeignAddress| {

@@ -41,23 +41,6 @@ async fn an_agent_that_releases_nothing_still_records_them() {
 }
 
 #[tokio::test]
-async fn a_record_names_the_cluster_version_that_confirmed_it() {
-    let (node, runtime) = watched(&["web"]);
-    let cluster = node.cluster.shared.clone();
-    let upgrade = move |version| cluster.lock().unwrap().version = version;
-    upgrade(2);
-    // A pass asks the runtime after the cluster.
-    let web = ready("web", &node.netns.path("web"));
-    runtime.script(move |_| {
-        upgrade(3);
-        Ok(vec![web.clone()])
-    });
-    pass(&node, &runtime).await;
-    let ledger = records::read(&node.session().dir).unwrap().records;
-    assert_eq!(ledger.iter().map(|one| one.cluster_version).collect::<Vec<_>>(), [Some(3)]);
-}
-
-#[tokio::test]
 async fn a_range_that_was_given_back_is_forgotten() {
     let (node, runtime) = watched(&["web"]);
     pass(&node, &runtime).await;

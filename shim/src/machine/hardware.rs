@@ -11,9 +11,10 @@ use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_text::bounded;
 use serde::{Deserialize, Serialize};
 
+use crate::attachment::Attachment;
 use crate::durable::{self, Kind};
-use crate::host;
 use crate::statedir::StateDir;
+use crate::{host, kernel, ledger};
 
 const FILE: &str = "hardware";
 const ID: &str = "/sys/class/dmi/id/product_uuid";
@@ -60,4 +61,12 @@ pub fn record(dir: &StateDir, machine_id: &str) -> io::Result<()> {
 /// Whether the state folder has come from other hardware. False if that is unknown.
 pub fn has_changed(dir: &StateDir) -> bool {
     read(dir).is_some_and(|then| id().is_some_and(|now| now != then.id))
+}
+
+/// Whether an attachment may still run on the original of this disk: the hardware has changed, and it is not from this boot.
+pub fn may_run_on_original(dir: &StateDir, attachment: &Attachment) -> bool {
+    let record = ledger::read(&dir.ledger().join(attachment.file_name())).ok().flatten();
+    let is_of_this_boot =
+        record.is_some_and(|it| kernel::boot_id().is_ok_and(|id| id == it.boot_id));
+    !is_of_this_boot && has_changed(dir)
 }

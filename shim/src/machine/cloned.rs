@@ -11,7 +11,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::durable::{self, Kind};
-use crate::machine_id::{self, MACHINE_ID};
+use crate::machine::id::{self, MACHINE_ID};
 use crate::node::NodeFile;
 use crate::statedir::StateDir;
 
@@ -57,7 +57,7 @@ impl Changed {
 /// If the node file is still that of the other machine.
 pub fn check(node: &NodeFile, node_file: &Path) -> Result<(), Changed> {
     let dir = node.state().of_node();
-    let Some(machine_id) = machine_id::read() else { return Ok(()) };
+    let Some(machine_id) = id::read() else { return Ok(()) };
     let now = Home {
         machine_id,
         cluster: node.cluster.clone(),
@@ -89,7 +89,7 @@ pub fn check(node: &NodeFile, node_file: &Path) -> Result<(), Changed> {
 /// # Errors
 /// If the state folder belongs to another machine.
 pub fn check_without_node_file(dir: &StateDir) -> Result<(), Changed> {
-    match (read(dir), machine_id::read()) {
+    match (read(dir), id::read()) {
         (Some(before), Some(now)) if before.machine_id != now => Err(changed(dir, before, now)),
         _ => Ok(()),
     }

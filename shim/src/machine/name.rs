@@ -6,9 +6,9 @@ use std::fs;
 use quorate_proto::v1;
 
 use crate::attachment::Attachment;
-use crate::kernel::{self, NetnsState};
+use crate::kernel;
 use crate::ledger::{self, Record};
-use crate::machine_id;
+use crate::machine::{Machine, MadeIn, id};
 use crate::statedir::StateDir;
 
 /// The attachment with the node name of its ledger record, or with `node` if there is none.
@@ -17,7 +17,12 @@ use crate::statedir::StateDir;
 /// the original, and the original may still run under that name, with those containers. A machine that was copied
 /// with its memory even has the original's boot id, so the machine id is compared too. `machine_id` is that of the
 /// node file; an empty one proves nothing.
-pub fn of(dir: &StateDir, attachment: Attachment, node: v1::Node, machine_id: &str) -> Attachment {
+pub fn owner_of(
+    dir: &StateDir,
+    attachment: Attachment,
+    node: v1::Node,
+    machine_id: &str,
+) -> Attachment {
     let own = attachment.on(node);
     let Some(record) = record_of(dir, &own) else { return own };
     let Attachment { cluster, node: name, .. } = &record.attachment;
@@ -25,7 +30,11 @@ pub fn of(dir: &StateDir, attachment: Attachment, node: v1::Node, machine_id: &s
     if node.name.is_empty() || own.is_of(&node) {
         return own;
     }
-    if !kernel::boot_id().is_ok_and(|boot| boot == record.boot_id) {
+    let boot_id = kernel::boot_id().unwrap_or_default();
+    let here =
+        Machine { id: id::known(machine_id).unwrap_or(&record.machine_id), boot_id: &boot_id };
+    let origin = here.origin_of(record.maker());
+    if !matches!(origin, MadeIn::ThisBoot | MadeIn::TwinMachine) {
         tracing::warn!(
             made_as = format!("{}/{}", node.cluster, node.name),
             "this attachment was created before the last reboot, when the node had another name. Its addresses stay \
@@ -33,7 +42,7 @@ pub fn of(dir: &StateDir, attachment: Attachment, node: v1::Node, machine_id: &s
         );
         return own;
     }
-    if is_of_another_machine(&record, machine_id) {
+    if origin == MadeIn::TwinMachine {
         tracing::warn!(
             made_as = format!("{}/{}", node.cluster, node.name),
             machine = record.machine_id,
@@ -52,42 +61,7 @@ pub fn of(dir: &StateDir, attachment: Attachment, node: v1::Node, machine_id: &s
 
 /// Whether the agent has moved the attachment's record to the node's new name in this boot.
 pub fn is_renamed(dir: &StateDir, attachment: &Attachment, boot_id: &str) -> bool {
-    record_by_name(dir, attachment).is_some_and(|it| it.is_renamed && it.boot_id == boot_id)
-}
-
-fn is_of_another_machine(record: &Record, machine_id: &str) -> bool {
-    let ids = machine_id::known(&record.machine_id).zip(machine_id::known(machine_id));
-    ids.is_some_and(|(then, now)| then != now)
-}
-
-/// The network namespace that has this attachment's addresses, if it exists and is not the given one. That happens if
-/// a runtime uses one container id for two sandboxes. A namespace that cannot be examined from here counts as the
-/// same.
-pub fn other_netns(
-    dir: &StateDir,
-    attachment: &Attachment,
-    given: &v1::Netns,
-) -> Option<v1::Netns> {
-    let record = record_by_name(dir, attachment)?;
-    let recorded = record.network_namespace();
-    // No namespace outlives a boot, but another one may have its number now.
-    let is_of_this_boot = kernel::boot_id().is_ok_and(|boot| boot == record.boot_id);
-    if !is_of_this_boot || kernel::netns_state(&recorded) != NetnsState::Alive {
-        return None;
-    }
-    let is_other = if kernel::netns_state(given) == NetnsState::Alive {
-        (given.device, given.inode) != (recorded.device, recorded.inode)
-    } else {
-        // The inode does not matter here: the question is whether the path itself is gone.
-        let absent = v1::Netns { inode: 1, ..given.clone() };
-        given.path != recorded.path && kernel::netns_state(&absent) == NetnsState::Gone
-    };
-    is_other.then_some(recorded)
-}
-
-fn record_by_name(dir: &StateDir, attachment: &Attachment) -> Option<Record> {
-    let read = |dir: &StateDir| ledger::read(&dir.ledger().join(attachment.file_name())).ok()?;
-    read(dir).or_else(|| read(&dir.of_node()))
+    ledger::record_by_name(dir, attachment).is_some_and(|it| it.is_renamed && it.boot_id == boot_id)
 }
 
 /// The record of this attachment, or of the same interface if the network was renamed as well. Unreadable records are

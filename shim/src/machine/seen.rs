@@ -15,8 +15,6 @@ use crate::durable::{self, Kind};
 use crate::statedir::StateDir;
 
 const FILE: &str = "seen";
-/// The first cluster version that looks at it.
-const SINCE_VERSION: u32 = 4;
 
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,14 +25,12 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// What a node has seen after this answer. Nothing if the cluster is of an earlier version: its replicas may be older releases,
-    /// and their next incarnation would look earlier than this one.
-    pub(crate) fn after(before: Option<Seen>, answer: &v1::Header) -> Option<Seen> {
+    /// What a node has seen after this answer.
+    pub(crate) fn after(before: Option<Seen>, answer: &v1::Header) -> Seen {
         let v1::Revision { index, position } = answer.revision.unwrap_or_default();
         let before = before.filter(|it| it.incarnation == answer.incarnation);
         let revision = before.map(|it| it.revision).unwrap_or_default().max((index, position));
-        let seen = Seen { incarnation: answer.incarnation.clone(), revision };
-        (answer.cluster_version >= SINCE_VERSION).then_some(seen)
+        Seen { incarnation: answer.incarnation.clone(), revision }
     }
 
     pub(crate) fn to_wire(&self) -> v1::Seen {
@@ -51,9 +47,8 @@ pub(crate) fn read(dir: &StateDir) -> Option<Seen> {
 }
 
 /// Overwrites the file in place, because a new one would cost each ADD much more.
-pub(crate) fn write(dir: &StateDir, seen: Option<&Seen>) -> io::Result<()> {
+pub(crate) fn write(dir: &StateDir, seen: &Seen) -> io::Result<()> {
     let path = dir.path().join(FILE);
-    let Some(seen) = seen else { return durable::remove(&path).map(drop) };
     let bytes = durable::encode(Kind::Seen, seen)?;
     let mut file = bounded::open(
         OpenOptions::new().write(true).create(true).truncate(false).mode(0o600),
@@ -67,14 +62,9 @@ pub(crate) fn write(dir: &StateDir, seen: Option<&Seen>) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn answer(incarnation: &str, index: u64, cluster_version: u32) -> v1::Header {
+    fn answer(incarnation: &str, index: u64) -> v1::Header {
         let revision = Some(v1::Revision { index, position: 0 });
-        v1::Header {
-            incarnation: incarnation.into(),
-            revision,
-            cluster_version,
-            ..Default::default()
-        }
+        v1::Header { incarnation: incarnation.into(), revision, ..Default::default() }
     }
 
     #[test]
@@ -82,12 +72,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let dir = StateDir::new(folder.path());
         for (header, expected) in [
-            (answer("long-one", 1_000, 4), Some(1_000)),
-            (answer("long-one", 999, 4), Some(1_000)),
-            (answer("two", 5, 4), Some(5)),
-            (answer("three", 6, 3), None),
+            (answer("long-one", 1_000), Some(1_000)),
+            (answer("long-one", 999), Some(1_000)),
+            (answer("two", 5), Some(5)),
         ] {
-            write(&dir, Seen::after(read(&dir), &header).as_ref()).unwrap();
+            write(&dir, &Seen::after(read(&dir), &header)).unwrap();
             assert_eq!(read(&dir).map(|it| it.revision.0), expected, "{header:?}");
         }
     }

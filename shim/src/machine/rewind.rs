@@ -14,8 +14,9 @@ use quorate_proto::v1;
 
 use crate::attachment::Attachment;
 use crate::clock::Instant;
+use crate::kernel;
+use crate::machine::epoch;
 use crate::session::{EpochPolicy, Session, StampedError};
-use crate::{epoch, kernel};
 
 /// Whether this refusal of an ADD proves that the boot clock went back.
 ///
@@ -33,7 +34,7 @@ pub async fn is_proved(
             let Some(container_id) = refusal.metadata.get("container_id") else { return Ok(false) };
             let newer = Attachment { container_id: container_id.clone(), ..attachment.clone() };
             // The agent may have noticed the clock too, and released the attachments from before the restore.
-            Ok(match held(session, &newer, deadline).await? {
+            Ok(match session.held(&newer, deadline).await? {
                 Some(held) => is_from_the_future(session, &held),
                 None => is_begun_elsewhere(session),
             })
@@ -49,21 +50,8 @@ pub async fn has_future_stamp(
     attachment: &Attachment,
     deadline: Instant,
 ) -> bool {
-    let held = held(session, attachment, deadline).await;
+    let held = session.held(attachment, deadline).await;
     held.ok().flatten().is_some_and(|held| is_from_the_future(session, &held))
-}
-
-/// The allocation that the cluster has for an attachment.
-pub(crate) async fn held(
-    session: &mut Session,
-    attachment: &Attachment,
-    deadline: Instant,
-) -> Result<Option<v1::Allocation>, CallError> {
-    let request = v1::GetAttachmentRequest { caller: None, attachment: Some(attachment.to_wire()) };
-    let answer = session
-        .call(deadline, async |client, left| client.get_attachment(request.clone(), left).await)
-        .await?;
-    Ok(answer.allocation)
 }
 
 fn is_from_the_future(session: &Session, held: &v1::Allocation) -> bool {
