@@ -1,6 +1,6 @@
 //! The screen of an address: who has it, and who had it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::doctor::problems::DUPLICATES;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
@@ -67,7 +67,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
 }
 
 /// Names the pods, if several running ones have the address. Only a leader knows that.
-async fn duplicate(session: &Session, space: &str, address: &str) -> Option<Markup> {
+async fn duplicate(session: &Session, space: &str, address: &str) -> Option<Html> {
     if session.is_stale() {
         return None;
     }
@@ -106,8 +106,6 @@ pub(crate) fn state(found: &v1::GetAddressResponse) -> &'static str {
         (AddressState::Cooling, _) => "cooling",
         (AddressState::Reserved, _) => "reserved",
         (AddressState::Gateway, _) => "gateway",
-        // Release 0.1.0 gives no reasons.
-        _ if found.pools.is_empty() => "in no pool",
         (_, Withheld::NoPool) => "in no pool",
         (_, Withheld::Excluded) => "excluded",
         (_, Withheld::OutsideRange) => "outside the pool's range",
@@ -118,7 +116,7 @@ pub(crate) fn state(found: &v1::GetAddressResponse) -> &'static str {
     }
 }
 
-fn owner(owner: &v1::Allocation, kept: Option<KeptAddress>) -> Markup {
+fn owner(owner: &v1::Allocation, kept: Option<KeptAddress>) -> Html {
     let attachment = owner.attachment.clone().unwrap_or_default();
     html! {
         dt { "Pod" } dd { b { (parts::pod(&owner.pod, &owner.attachment)) } }
@@ -135,7 +133,7 @@ fn owner(owner: &v1::Allocation, kept: Option<KeptAddress>) -> Markup {
     }
 }
 
-fn facts(space: &str, found: &v1::GetAddressResponse) -> Markup {
+fn facts(space: &str, found: &v1::GetAddressResponse) -> Html {
     html! {
         @if !found.identity.is_empty() { dt { "Stays with" } dd { (Text(&found.identity)) } }
         @if let Some(rest) = &found.rest { dt { "Free in" } dd { (roughly(rest.left_ms)) } }
@@ -154,7 +152,7 @@ fn facts(space: &str, found: &v1::GetAddressResponse) -> Markup {
     }
 }
 
-fn commands(space: &str, address: &str, found: &v1::GetAddressResponse) -> Markup {
+fn commands(space: &str, address: &str, found: &v1::GetAddressResponse) -> Html {
     let space = &parts::in_space(space);
     html! {
         section.card {

@@ -1,6 +1,6 @@
 //! The bar and the trend of a pool, as SVG.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::query::forecast::first_full;
 use quorate_ctl_core::time;
 use quorate_ctl_core::view::parts::range_name;
@@ -36,13 +36,7 @@ impl From<&v1::PoolUsage> for Shares {
 
 impl Shares {
     pub(super) fn of(pool: &v1::PoolStatus) -> Shares {
-        // Release 0.1.0 has only these counters.
-        let [capacity, used, resting] =
-            [pool.capacity, pool.allocated, pool.cooling].map(u128::from);
-        let free = capacity.saturating_sub(used + resting);
-        pool.usage
-            .as_ref()
-            .map_or(Shares { capacity, used, resting, free, ..Shares::default() }, Shares::from)
+        pool.usage.as_ref().map(Shares::from).unwrap_or_default()
     }
 
     /// The addresses of two pools together.
@@ -76,7 +70,7 @@ impl Shares {
     }
 
     /// The bar, with its numbers below.
-    pub(super) fn bar(&self) -> Markup {
+    pub(super) fn bar(&self) -> Html {
         let parts = self.parts().into_iter().filter(|(.., size)| *size > 0).scan(0.0, |left, (class, _, size)| {
             // A few addresses of a large pool must be visible too.
             let width = (size as f64 * 100.0 / self.capacity.max(1) as f64).max(0.4);
@@ -98,7 +92,7 @@ pub(crate) fn percent(value: f64) -> String {
 }
 
 /// The first ranges of a pool, each with its bar.
-pub(crate) fn ranges(pool: &v1::PoolStatus, most: usize) -> Markup {
+pub(crate) fn ranges(pool: &v1::PoolStatus, most: usize) -> Html {
     html! {
         @for v1::RangeStatus { network, first, last, usage } in pool.ranges.iter().take(most) {
             @let shares = usage.as_ref().map(Shares::from).unwrap_or_default();
@@ -109,7 +103,7 @@ pub(crate) fn ranges(pool: &v1::PoolStatus, most: usize) -> Markup {
 }
 
 /// The addresses in use over the last days, and the day on which the pool or a range of it will be full.
-pub(crate) fn trend(trend: &v1::GetPoolTrendResponse) -> Markup {
+pub(crate) fn trend(trend: &v1::GetPoolTrendResponse) -> Html {
     let (hours, now_ms) = (&trend.hours, time::now_ms());
     let (Some(first), Some(last)) = (hours.first(), hours.last()) else {
         return html! { p.forecast.muted { "No trend is recorded" } };

@@ -1,6 +1,6 @@
 //! The findings of `doctor`, for the first screen.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::doctor::diagnosis::{Finding, Severity};
 use quorate_ctl_core::doctor::problems::{DUPLICATES, IN_BACKUP, RECOVERING};
 use quorate_ctl_core::doctor::survey::Survey;
@@ -13,7 +13,7 @@ use crate::parts::{self, Text, command_line, count, table};
 const MAX_SUBJECTS: usize = 8;
 
 /// One finding: what is wrong, with whom, and what to do.
-pub(crate) fn draw(finding: &Finding, survey: &Survey) -> Markup {
+pub(crate) fn draw(finding: &Finding, survey: &Survey) -> Html {
     let duplicates =
         survey.duplicates.as_ref().filter(|_| finding.is(&DUPLICATES) || finding.is(&IN_BACKUP));
     let reports = survey.reports.as_ref().filter(|_| finding.is(&RECOVERING));
@@ -40,7 +40,7 @@ pub(crate) fn draw(finding: &Finding, survey: &Survey) -> Markup {
 }
 
 /// One row for each pod of the addresses that several running pods have, or else of the other duplicates.
-fn duplicates_table(duplicates: &Duplicates, running: bool, survey: &Survey) -> Markup {
+fn duplicates_table(duplicates: &Duplicates, running: bool, survey: &Survey) -> Html {
     let reporting = &survey.reporting_nodes();
     let listed = duplicates.listed.iter().filter(|one| to_delete(&one.users).is_some() == running);
     let rows = listed.flat_map(|one| {
@@ -64,7 +64,7 @@ fn duplicates_table(duplicates: &Duplicates, running: bool, survey: &Survey) -> 
 }
 
 /// A text with our commands in backticks. Other backticks are part of a name.
-fn sentence(text: &str) -> Markup {
+fn sentence(text: &str) -> Html {
     let mut pieces = text.split("`quorate");
     html! {
         (Text(pieces.next().unwrap_or_default()))

@@ -1,6 +1,6 @@
 //! The screens of a pod, a namespace and a node: what they hold, and what they held.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
@@ -104,7 +104,7 @@ pub(crate) async fn node(session: &Session, query: &Query) -> Result<Page> {
     Ok(page("Node", full, &main, &aside, &commands))
 }
 
-fn page(kind: &str, name: &str, main: &Markup, aside: &Markup, commands: &Markup) -> Page {
+fn page(kind: &str, name: &str, main: &Html, aside: &Html, commands: &Html) -> Page {
     let body = html! {
         h1 { small { (kind) } (Text(name)) }
         div.columns { div { (main) } aside { (aside) section.card { h2 { "Commands" } (commands) } } }
@@ -120,7 +120,7 @@ fn present(held: &[v1::AddressInfo]) -> Vec<Holding> {
         .collect()
 }
 
-fn in_use(held: &[v1::AddressInfo]) -> Markup {
+fn in_use(held: &[v1::AddressInfo]) -> Html {
     let rows = held.iter().filter_map(|one| {
         let v1::Allocation { attachment, pod, netns, made_wall_ms, .. } =
             one.allocation.as_ref()?;

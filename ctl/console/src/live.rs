@@ -1,6 +1,6 @@
 //! The screen of the latest changes. The browser fetches it every second, so a burst costs no more than a quiet time.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::event::{Kind, kind_name};
@@ -50,7 +50,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
     Ok(Page::new("Live", body).every(1))
 }
 
-fn row(event: &v1::Event) -> [Markup; 5] {
+fn row(event: &v1::Event) -> [Html; 5] {
     let (kind, mut subject) = (event.kind(), parts::pod(&event.pod, &event.attachment));
     let what = match (&event.refused, &event.operation) {
         (Some(refused), _) => {

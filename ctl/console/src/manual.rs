@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use include_dir::{Dir, File, include_dir};
-use maud::{PreEscaped, html};
+use maud::{Html, html};
 use pulldown_cmark::{CowStr, Event, Options, Parser, Tag, TagEnd};
 
 use crate::link::{self, Query};
@@ -19,7 +19,7 @@ pub(crate) fn page(query: &Query) -> Page {
     let body = html! {
         article.card.manual {
             @if name != CONTENTS { a.contents href=(link::manual(CONTENTS)) { "All pages" } }
-            (PreEscaped(render(file)))
+            (Html::from_already_escaped(render(file)))
         }
     };
     Page::new("Manual", body)

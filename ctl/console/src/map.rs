@@ -6,7 +6,7 @@ use std::iter::successors;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::time;
 use quorate_proto::v1;
 use quorate_text::words::counted;
@@ -144,8 +144,8 @@ pub(crate) fn draw(
     (pool, is_parent): (IpNet, bool),
     map: &v1::MapPoolResponse,
     at_ms: Option<u64>,
-    slider: &Markup,
-) -> Markup {
+    slider: &Html,
+) -> Html {
     let (shown, blocks) = (map.cidr.parse().unwrap_or(pool), &map.blocks);
     let colours = &COLOURS[..COLOURS.len() - usize::from(!is_parent)];
     let colour =

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
@@ -57,7 +57,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
 }
 
 /// Links to the nodes of each Kubernetes cluster, if there are several.
-fn clusters(agents: &[AgentInfo], query: &Query) -> Markup {
+fn clusters(agents: &[AgentInfo], query: &Query) -> Html {
     let names: BTreeSet<&str> =
         agents.iter().filter_map(|agent| Some(&*agent.node.as_ref()?.cluster)).collect();
     html! {
@@ -105,7 +105,7 @@ fn trouble(agent: &AgentInfo) -> Option<&'static str> {
     troubles.into_iter().find_map(|(has, name)| has.then_some(name))
 }
 
-fn state(agent: &AgentInfo) -> Markup {
+fn state(agent: &AgentInfo) -> Html {
     html! {
         @match trouble(agent) {
             Some(trouble) => span.tag.warning { (trouble) },
@@ -115,15 +115,15 @@ fn state(agent: &AgentInfo) -> Markup {
     }
 }
 
-fn reported(agent: &AgentInfo) -> Markup {
+fn reported(agent: &AgentInfo) -> Html {
     html! { @if agent.status.is_some() { (roughly(agent.age_ms)) " ago" } @else { "not in the last " (roughly(agent.age_ms.min(3_600_000))) } }
 }
 
-fn version(agent: &AgentInfo) -> Markup {
+fn version(agent: &AgentInfo) -> Html {
     html! { @if let Some(status) = &agent.status { (Text(&status.version)) } }
 }
 
-fn spool(agent: &AgentInfo) -> Markup {
+fn spool(agent: &AgentInfo) -> Html {
     html! {
         @match agent.status.as_ref().map(|status| status.spool) {
             None => {},
@@ -137,7 +137,7 @@ fn spool(agent: &AgentInfo) -> Markup {
 }
 
 /// The agent of one node.
-pub(crate) fn agent(agent: &AgentInfo) -> Markup {
+pub(crate) fn agent(agent: &AgentInfo) -> Html {
     html! {
         section.card {
             h2 { "Agent" }
@@ -153,7 +153,7 @@ pub(crate) fn agent(agent: &AgentInfo) -> Markup {
 }
 
 /// The addresses whose containers may be gone, if there are any.
-pub(crate) fn kept(agents: &[AgentInfo]) -> Markup {
+pub(crate) fn kept(agents: &[AgentInfo]) -> Html {
     let all =
         || agents.iter().filter_map(findings_of).flat_map(|(findings, _)| &findings.attachments);
     let rows = all().take(MOST).map(|one| {

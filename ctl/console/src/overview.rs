@@ -1,6 +1,6 @@
 //! The first screen: is the cluster well?
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_client::Endpoint;
 use quorate_ctl_core::doctor::diagnose;
 use quorate_ctl_core::doctor::diagnosis::{Diagnosis, Finding, Severity};
@@ -36,7 +36,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Page {
     Page { is_stale, ..Page::new("Overview", body) }.every(5)
 }
 
-fn verdict(survey: &Survey, diagnosis: &Diagnosis, urgent: usize) -> Markup {
+fn verdict(survey: &Survey, diagnosis: &Diagnosis, urgent: usize) -> Html {
     let worst =
         diagnosis.checks.iter().map(|check| check.status).max().unwrap_or(Severity::Unknown);
     let is_complete = diagnosis.checks.iter().all(|check| check.status != Severity::Unknown);
@@ -70,7 +70,7 @@ fn takes_part(status: &v1::GetStatusResponse) -> bool {
     ["leader", "follower", "learner"].contains(&status.role.as_str())
 }
 
-fn checks(diagnosis: &Diagnosis, notes: &[&Finding], survey: &Survey) -> Markup {
+fn checks(diagnosis: &Diagnosis, notes: &[&Finding], survey: &Survey) -> Html {
     html! {
         section.card {
             h2 { "Checks" }
@@ -88,7 +88,7 @@ fn checks(diagnosis: &Diagnosis, notes: &[&Finding], survey: &Survey) -> Markup 
     }
 }
 
-fn replicas(survey: &Survey) -> Markup {
+fn replicas(survey: &Survey) -> Html {
     let leader =
         survey.statuses().filter(|status| status.role == "leader").max_by_key(|status| status.term);
     html! {
@@ -104,7 +104,7 @@ fn replicas(survey: &Survey) -> Markup {
     }
 }
 
-fn replica(endpoint: &Endpoint, answer: &Answer) -> Markup {
+fn replica(endpoint: &Endpoint, answer: &Answer) -> Html {
     html! {
         @match answer {
             Ok(status) => {

@@ -1,7 +1,7 @@
 //! What all screens have in common.
 
 use http::StatusCode;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use quorate_ctl_core::error::Error;
 use quorate_ctl_core::time;
 use tonic::Code;
@@ -19,7 +19,7 @@ const SECTIONS: [(&str, &str, &str); 4] = [
 /// A screen.
 pub(crate) struct Page {
     pub(super) title: String,
-    pub(super) body: Markup,
+    pub(super) body: Html,
     pub(super) status: StatusCode,
     /// Seconds after which the browser fetches it again.
     pub(super) refresh_s: Option<u32>,
@@ -29,7 +29,7 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    pub(super) fn new(title: impl Into<String>, body: Markup) -> Page {
+    pub(super) fn new(title: impl Into<String>, body: Html) -> Page {
         Page {
             title: title.into(),
             body,
@@ -69,7 +69,7 @@ impl Page {
         Page { status, refresh_s: error.is_unreachable().then_some(5), ..Page::new(title, body) }
     }
 
-    pub(super) fn render(&self) -> Markup {
+    pub(super) fn render(&self) -> Html {
         html! {
             (DOCTYPE)
             html lang="en" {

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 use quorate_ctl_core::output::quote;
 use quorate_ctl_core::time;
 use quorate_ctl_core::view::event::lost_sentence;
@@ -20,9 +20,9 @@ pub(crate) static CONNECTION: OnceLock<Vec<String>> = OnceLock::new();
 /// A text of other people. Beyond what HTML needs, characters that are invisible or reverse a line are made visible.
 pub(crate) struct Text<'a>(pub(super) &'a str);
 
-impl Render for Text<'_> {
-    fn render_to(&self, page: &mut String) {
-        escape(self.0).render_to(page);
+impl ToHtml for Text<'_> {
+    fn append_html_to(&self, page: &mut Output) {
+        escape(self.0).append_html_to(page);
     }
 }
 
@@ -38,13 +38,13 @@ pub(crate) fn count(number: impl Into<u128>) -> String {
 }
 
 /// A call of `quoratectl`, ready to copy. Empty arguments are left out.
-pub(crate) fn command(purpose: &str, arguments: &[&str]) -> Markup {
+pub(crate) fn command(purpose: &str, arguments: &[&str]) -> Html {
     let words = arguments.iter().filter(|word| !word.is_empty());
     command_line(purpose, &html! { @for word in words { " " span { (shell_word(word)) } } })
 }
 
 /// The same for arguments that are quoted already.
-pub(crate) fn command_line(purpose: &str, arguments: &Markup) -> Markup {
+pub(crate) fn command_line(purpose: &str, arguments: &Html) -> Html {
     html! {
         div.command {
             span { (purpose) }
@@ -78,11 +78,11 @@ pub(crate) fn in_space(space: &str) -> String {
 }
 
 /// The space, unless it is the default one.
-pub(crate) fn space(space: &str) -> Markup {
+pub(crate) fn space(space: &str) -> Html {
     html! { @if space != DEFAULT_SPACE { " " span.tag { "space " (Text(space)) } } }
 }
 
-pub(crate) fn address(space: &str, address: &str) -> Markup {
+pub(crate) fn address(space: &str, address: &str) -> Html {
     html! { a.mono href=(link::address(space, address)) { (Text(address)) } }
 }
 
@@ -93,7 +93,7 @@ pub(crate) fn pod_name(pod: Option<&v1::Pod>) -> Option<String> {
 }
 
 /// The pod, or else the container.
-pub(crate) fn pod(pod: &Option<v1::Pod>, attachment: &Option<v1::Attachment>) -> Markup {
+pub(crate) fn pod(pod: &Option<v1::Pod>, attachment: &Option<v1::Attachment>) -> Html {
     html! {
         @if let Some((pod, name)) = pod.as_ref().zip(pod_name(pod.as_ref())) {
             a href=(link::pod(&pod.namespace, &pod.name)) { (Text(&name)) }
@@ -108,28 +108,28 @@ pub(crate) fn holder(
     pod: &Option<v1::Pod>,
     attachment: &Option<v1::Attachment>,
     netns: &Option<v1::Netns>,
-) -> Markup {
+) -> Html {
     html! {
         (self::pod(pod, attachment))
         @if let Some(claim) = ResourceClaim::of(netns.as_ref(), attachment.as_ref()) { " " span.tag title=(Text(claim.label())) { "claim" } }
     }
 }
 
-pub(crate) fn node(node: Option<&v1::Node>) -> Markup {
+pub(crate) fn node(node: Option<&v1::Node>) -> Html {
     html! { @if let Some(node) = node { a href=(link::node(node)) title=(Text(&node.cluster)) { (Text(&node.name)) } } }
 }
 
-pub(crate) fn node_of(attachment: &Option<v1::Attachment>) -> Markup {
+pub(crate) fn node_of(attachment: &Option<v1::Attachment>) -> Html {
     node(attachment.as_ref().and_then(|attachment| attachment.node.as_ref()))
 }
 
 /// Says which times a view of the past lacks.
-pub(crate) fn lost(times: &[v1::LostTime]) -> Markup {
+pub(crate) fn lost(times: &[v1::LostTime]) -> Html {
     html! { @for lost in times { p.muted { "Note: " (lost_sentence(lost)) "." } } }
 }
 
 /// Such as "3m ago".
-pub(crate) fn ago(wall_ms: u64) -> Markup {
+pub(crate) fn ago(wall_ms: u64) -> Html {
     html! {
         @if wall_ms == 0 { "unknown" } @else {
             time title=(time::local(wall_ms)) { (roughly(time::now_ms().saturating_sub(wall_ms))) " ago" }
@@ -140,9 +140,9 @@ pub(crate) fn ago(wall_ms: u64) -> Markup {
 /// A table, or a sentence if it has no rows. On a phone, each row becomes a few lines.
 pub(crate) fn table<const N: usize>(
     titles: [&str; N],
-    rows: impl IntoIterator<Item = [Markup; N]>,
+    rows: impl IntoIterator<Item = [Html; N]>,
     empty: &str,
-) -> Markup {
+) -> Html {
     let mut rows = rows.into_iter().peekable();
     html! {
         @if rows.peek().is_none() { p.muted { (empty) } } @else {

@@ -1,7 +1,7 @@
 //! The screen of a pool: its map, now or in the past, with its numbers and settings.
 
 use ipnet::IpNet;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::time;
@@ -87,7 +87,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
     Ok(Page { refresh_s: at_ms.is_none().then_some(3), ..Page::new(format!("Pool {name}"), body) })
 }
 
-fn slider(query: &Query, begins_ms: u64, at_ms: Option<u64>) -> Markup {
+fn slider(query: &Query, begins_ms: u64, at_ms: Option<u64>) -> Html {
     let now_ms = time::now_ms();
     let step = (now_ms.saturating_sub(begins_ms) / STEPS).max(1);
     let kept = html! { @for name in ["space", "name", "cidr", "colour"] { input type="hidden" name=(name) value=(query.get(name)); } };
@@ -111,7 +111,7 @@ fn slider(query: &Query, begins_ms: u64, at_ms: Option<u64>) -> Markup {
     }
 }
 
-fn settings(pool: &v1::PoolStatus, spec: &v1::PoolSpec) -> Markup {
+fn settings(pool: &v1::PoolStatus, spec: &v1::PoolSpec) -> Html {
     let excluded = spec.exclude.join(", ");
     // That of a subnet is its parent's.
     let rest = spec.cool_down_ms.filter(|_| !pool.is_subnet).map(duration_ms).unwrap_or_default();
@@ -143,7 +143,7 @@ fn settings(pool: &v1::PoolStatus, spec: &v1::PoolSpec) -> Markup {
     }
 }
 
-fn commands(pool: &v1::PoolStatus, spec: &v1::PoolSpec, network: IpNet, shares: Shares) -> Markup {
+fn commands(pool: &v1::PoolStatus, spec: &v1::PoolSpec, network: IpNet, shares: Shares) -> Html {
     let (name, space) = (spec.name.as_str(), &parts::in_space(&spec.space));
     html! {
         section.card {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::doctor::survey::{self, Survey};
 use quorate_ctl_core::query::placement::{group_of, placement_of};
 use quorate_ctl_core::session::Session;
@@ -37,14 +37,14 @@ impl Open<'_> {
         self.query.space() == space && self.query.get("open") == name
     }
 
-    fn toggle(&self, space: &str, name: &str, text: &str) -> Markup {
+    fn toggle(&self, space: &str, name: &str, text: &str) -> Html {
         let is_open = self.is(space, name);
         let target = if is_open { "./".to_owned() } else { link::group(space, name) };
         html! { a.toggle href=(target) aria-expanded=(is_open) { (if is_open { "▾ " } else { "▸ " }) (text) } }
     }
 }
 
-pub(crate) async fn draw(session: &Session, survey: &Survey, query: &Query) -> Markup {
+pub(crate) async fn draw(session: &Session, survey: &Survey, query: &Query) -> Html {
     let open = Open { query, subnets: first_subnets(&survey.session(session), query).await };
     let mut rows = rows(survey);
     // An open row is shown even if it is not among the fullest.
@@ -110,7 +110,7 @@ async fn first_subnets(session: &Session, query: &Query) -> Vec<v1::PoolStatus> 
         .unwrap_or_default()
 }
 
-fn group(survey: &Survey, open: &Open<'_>, Row { space, group, pools }: &Row<'_>) -> Markup {
+fn group(survey: &Survey, open: &Open<'_>, Row { space, group, pools }: &Row<'_>) -> Html {
     let shares = pools.iter().map(|pool| Shares::of(pool)).fold(Shares::default(), Shares::plus);
     let names =
         || pools.iter().filter_map(|pool| pool.spec.as_ref()).map(|spec| spec.name.as_str());
@@ -136,7 +136,7 @@ fn group(survey: &Survey, open: &Open<'_>, Row { space, group, pools }: &Row<'_>
     }
 }
 
-fn pool(survey: &Survey, open: &Open<'_>, pool: &v1::PoolStatus) -> Markup {
+fn pool(survey: &Survey, open: &Open<'_>, pool: &v1::PoolStatus) -> Html {
     let (spec, shares) = (pool.spec.clone().unwrap_or_default(), Shares::of(pool));
     let limits = Placement::from(&spec).limits();
     html! {
@@ -170,7 +170,7 @@ fn pool(survey: &Survey, open: &Open<'_>, pool: &v1::PoolStatus) -> Markup {
 }
 
 /// A table of subnets.
-pub(crate) fn subnets(all: &[v1::PoolStatus], if_empty: &str) -> Markup {
+pub(crate) fn subnets(all: &[v1::PoolStatus], if_empty: &str) -> Html {
     let rows = all.iter().filter_map(|subnet| {
         let (spec, node) = (subnet.spec.as_ref()?, placement_of(subnet)?.nodes.first());
         Some([

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::try_join_all;
 use ipnet::IpNet;
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::parse;
 use quorate_ctl_core::query::{self, spaces};
@@ -43,7 +43,7 @@ struct Match {
     kind: &'static str,
     name: String,
     link: String,
-    detail: Markup,
+    detail: Html,
 }
 
 pub(crate) async fn find(session: &Session, text: &str) -> Result<Found> {

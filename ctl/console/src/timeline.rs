@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_ctl_core::time;
 use quorate_ctl_core::view::event::kind_name;
 use quorate_proto::v1::{self, EventKind};
@@ -77,8 +77,8 @@ fn with_past(mut all: Vec<Holding>, events: &[v1::Event]) -> Vec<Holding> {
 pub(crate) fn draw(
     present: Vec<Holding>,
     (events, lost): (&[v1::Event], &[v1::LostTime]),
-    label: fn(&Holding) -> Markup,
-) -> Markup {
+    label: fn(&Holding) -> Html,
+) -> Html {
     let (all, now_ms) = (with_past(present, events), time::now_ms());
     let shown = &all[..all.len().min(MAX_SHOWN)];
     let times = shown.iter().filter_map(|one| one.from_ms.or(one.end.map(|(ms, _)| ms)));

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use quorate_tls::Moment;
 use tokio::time::Instant;
 
 /// Milliseconds since 1970.
@@ -14,8 +13,7 @@ pub fn now_ms() -> u64 {
 
 /// Formats milliseconds since 1970 as `2026-01-31 13:00:00` in the local time zone. A dash for 0, which means unknown.
 pub fn local(ms: u64) -> String {
-    let known = i64::try_from(ms).ok().filter(|ms| *ms > 0);
-    match known.and_then(|ms| Timestamp::from_millisecond(ms).ok()) {
+    match known(ms) {
         Some(time) => time.to_zoned_datetime(TimeZone::system()).strftime("%F %T").to_string(),
         None => "-".to_owned(),
     }
@@ -23,11 +21,11 @@ pub fn local(ms: u64) -> String {
 
 /// Formats milliseconds since 1970 as `2026-01-31T12:00:00.000Z`. `None` for 0, which means unknown.
 pub fn rfc3339(ms: u64) -> Option<String> {
-    if ms == 0 {
-        return None;
-    }
-    let seconds = Moment::from_unix(ms / 1_000).to_string();
-    Some(format!("{}.{:03}Z", seconds.trim_end_matches('Z'), ms % 1_000))
+    Some(format!("{:.3}", known(ms)?))
+}
+
+fn known(ms: u64) -> Option<Timestamp> {
+    Timestamp::from_millisecond(i64::try_from(ms).ok().filter(|ms| *ms > 0)?).ok()
 }
 
 /// Time until the deadline.
@@ -52,7 +50,6 @@ mod tests {
         ] {
             assert_eq!(rfc3339(ms).as_deref(), Some(text));
         }
-        assert_eq!(rfc3339(0), None);
-        assert!(rfc3339(u64::MAX).is_some());
+        assert_eq!((rfc3339(0), rfc3339(u64::MAX)), (None, None));
     }
 }

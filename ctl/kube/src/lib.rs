@@ -16,7 +16,6 @@ mod kubeconfig;
 mod login;
 mod marker;
 mod old_certificates;
-mod proxy;
 pub mod registration;
 pub mod renewal;
 mod secrets;

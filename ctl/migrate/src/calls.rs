@@ -50,18 +50,8 @@ pub(crate) async fn of(session: &Session, ranges: &[SharedRange]) -> Result<Vec<
     ranges.iter().map(of).collect()
 }
 
-/// The version of the cluster, which decides what a handover can do.
-pub(crate) async fn cluster_version(session: &Session) -> Result<u32> {
-    let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
-    Ok(status.map_err(Error::call("the cluster's version was not read"))?.cluster_version)
-}
-
 /// Refuses unless the cluster can store all these handovers. They are stored one by one, and each closes its range.
 pub(crate) async fn check_room(session: &Session, planned: &[v1::Handover]) -> Result<()> {
-    let version = cluster_version(session).await?;
-    if version < 2 {
-        return Err(HandoverError::VersionTooLow(version.max(1)).into());
-    }
     let mut stored = query::handovers(session).await?;
     let ranges: Vec<_> = planned.iter().filter_map(range_of).collect();
     for (old, record) in returned(session).await? {

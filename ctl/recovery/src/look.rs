@@ -79,7 +79,7 @@ pub enum Obstacle {
     )]
     NoSettings,
     /// Only for the controller: it cannot load its settings into this recovery.
-    #[error("this recovery began below cluster version 4")]
+    #[error("an early release began this recovery, and has not noted how old its data is")]
     OldRecovery,
     /// A backup is of a later release.
     #[error(
@@ -172,7 +172,7 @@ impl Look {
         (found > supports).then_some(Obstacle::Version { found, supports })
     }
 
-    /// A recovery that began below cluster version 4 does not know how old its data is, so nothing counts as newer.
+    /// A recovery that an early release began does not know how old its data is, so nothing counts as newer.
     fn has_newer_than(&self, state: &BackupHead, backups: &[&BackupHead]) -> bool {
         let mut all =
             self.answers.iter().filter_map(|it| it.kept.as_ref()).chain(backups.iter().copied());

@@ -59,7 +59,7 @@ pub(super) async fn list<R: Row>(
         page_token: period.token.unwrap_or_default(),
     };
     let mut left = if period.limit == 0 { usize::MAX } else { period.limit };
-    let (start, version, mut lost, oldest_ms) = loop {
+    let (start, mut lost, oldest_ms) = loop {
         request.page_size = left.try_into().unwrap_or(u32::MAX).min(pages::PAGE_SIZE);
         let page = session.client.list_events(request.clone(), session.budget()).await;
         let page = page.map_err(Error::call("the log of changes was not read"))?;
@@ -68,7 +68,6 @@ pub(super) async fn list<R: Row>(
         if !pages::turn(&mut request.page_token, page.next_page_token)? || left == 0 {
             break (
                 page.start.unwrap_or_default(),
-                page.cluster_version,
                 page.lost,
                 page.events.last().map(|it| it.wall_ms),
             );
@@ -89,11 +88,6 @@ pub(super) async fn list<R: Row>(
             "note: the log begins at {}; older changes were dropped",
             time::local(start.wall_ms)
         ));
-    }
-    if version == 1 {
-        print_note(
-            "note: refused ADDs and calls of operators are recorded only after `quoratectl cluster upgrade`",
-        );
     }
     Ok(())
 }

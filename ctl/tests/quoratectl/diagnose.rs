@@ -167,9 +167,12 @@ fn sick(call: Call) -> Result<Answer, Status> {
         }
         Call::ListEvents(_) => answer(v1::ListEventsResponse {
             events: vec![refusal(); 3],
-            cluster_version: 2,
+            cluster_version: 4,
             ..Default::default()
         }),
+        Call::ListNodes(_) | Call::ListReservations(_) | Call::ListHandovers(_) => {
+            quorate_scripted::header(v1::Header::default())
+        }
         Call::ListAddresses(_) => {
             answer(v1::ListAddressesResponse { filtered: true, ..Default::default() })
         }
@@ -234,16 +237,13 @@ async fn a_release_needs_the_holders_name_and_no_sign_of_life() {
 /// Releases the address of db-0 under a leader that has just been elected, and has no report at first. From the third
 /// question on, it has that of `agents`.
 async fn release_after_election(
-    cluster_version: u32,
     has_agent: bool,
     later: fn(Call) -> Result<Answer, Status>,
     arguments: &str,
 ) -> Ended {
     let questions = Arc::new(AtomicUsize::new(0));
     let script = move |call| match call {
-        Call::GetStatus(_) => {
-            answer(v1::GetStatusResponse { cluster_version, ..status("leader", "q1") })
-        }
+        Call::GetStatus(_) => answer(status("leader", "q1")),
         Call::ListAgents(_) if questions.fetch_add(1, Ordering::Relaxed) < 2 => {
             let agent = v1::AgentInfo {
                 node: allocation("", "").attachment.unwrap().node,
@@ -264,17 +264,16 @@ async fn release_after_election(
 async fn a_release_waits_for_an_agent_that_a_new_leader_has_not_heard() {
     let (gone, running) = ("10.20.0.11 --owner shop/db-0", "10.20.0.12 --owner shop/running");
     let forced = &format!("{running} --force");
-    for (version, has_agent, arguments, waits, code) in [
-        (3, true, running, true, 1),
-        (3, true, gone, true, 0),
-        (2, false, running, true, 1),
-        (3, false, running, false, 0),
-        (3, true, forced, false, 0),
-        (3, true, "10.20.0.12", false, 2),
+    for (has_agent, arguments, waits, code) in [
+        (true, running, true, 1),
+        (true, gone, true, 0),
+        (false, running, false, 0),
+        (true, forced, false, 0),
+        (true, "10.20.0.12", false, 2),
     ] {
-        let ended = release_after_election(version, has_agent, sick, arguments).await;
+        let ended = release_after_election(has_agent, sick, arguments).await;
         let did = (ended.stderr.contains("Waiting up to 150 s"), ended.code);
-        assert_eq!(did, (waits, code), "{version} {has_agent} {arguments}: {ended:?}");
+        assert_eq!(did, (waits, code), "{has_agent} {arguments}: {ended:?}");
     }
     let stays_silent = |call| match call {
         Call::ListAgents(_) => {
@@ -284,12 +283,12 @@ async fn a_release_waits_for_an_agent_that_a_new_leader_has_not_heard() {
         }
         _ => sick(call),
     };
-    release_after_election(3, true, stays_silent, running).await.assert_exit(0, &["is silent"]);
+    release_after_election(true, stays_silent, running).await.assert_exit(0, &["is silent"]);
     let is_released = |call| match call {
         Call::GetAddress(_) => answer(v1::GetAddressResponse::default()),
         _ => sick(call),
     };
-    release_after_election(3, true, is_released, gone).await.assert_exit(1, &["lost 10.20.0.11"]);
+    release_after_election(true, is_released, gone).await.assert_exit(1, &["lost 10.20.0.11"]);
     let is_reported_again = |call| match call {
         Call::GetAddress(_) => {
             let revision = Some(v1::Revision { index: u64::MAX, position: 0 });
@@ -298,14 +297,14 @@ async fn a_release_waits_for_an_agent_that_a_new_leader_has_not_heard() {
         }
         _ => sick(call),
     };
-    let ended = release_after_election(3, true, is_reported_again, running).await;
+    let ended = release_after_election(true, is_reported_again, running).await;
     ended.assert_exit(1, &["updated during the wait", "may be running"]);
 }
 
 /// Status and summary of a check of `doctor`, in a cluster with one healthy node and one with this status.
-async fn check_with(check: &str, supports: u32, agent: Option<v1::AgentStatus>) -> String {
+async fn check_with(check: &str, agent: Option<v1::AgentStatus>) -> String {
     let script = move |call| match call {
-        Call::GetStatus(_) => answer(v1::GetStatusResponse { supports, ..status("leader", "q1") }),
+        Call::GetStatus(_) => answer(status("leader", "q1")),
         Call::ListAgents(_) => {
             let info = |name, status| v1::AgentInfo {
                 node: attachment(name, "").node,
@@ -325,20 +324,6 @@ async fn check_with(check: &str, supports: u32, agent: Option<v1::AgentStatus>) 
 }
 
 #[tokio::test]
-async fn replicas_and_agents_that_do_not_look_for_duplicates_do_not_rule_them_out() {
-    // An agent of an earlier release names no incarnation.
-    for (supports, ledger_differences, incarnation, expected) in
-        [(2, 0, "i", "unknown"), (3, 0, "", "ok"), (3, 1, "", "unknown"), (3, 1, "i", "ok")]
-    {
-        let checked_incarnation = incarnation.to_owned();
-        let agent =
-            v1::AgentStatus { ledger_differences, checked_incarnation, ..Default::default() };
-        let row = check_with("duplicates", supports, Some(agent)).await;
-        assert!(row.starts_with(expected), "{row}");
-    }
-}
-
-#[tokio::test]
 async fn an_agent_that_has_not_compared_its_ledger_rules_nothing_out() {
     for (check, ledger_unchecked, status, summary) in [
         ("ledgers", Some(false), "ok", "cluster agree"),
@@ -350,7 +335,7 @@ async fn an_agent_that_has_not_compared_its_ledger_rules_nothing_out() {
     ] {
         let agent = ledger_unchecked
             .map(|ledger_unchecked| v1::AgentStatus { ledger_unchecked, ..Default::default() });
-        let row = check_with(check, 3, agent).await;
+        let row = check_with(check, agent).await;
         assert!(row.starts_with(status) && row.ends_with(summary), "{row}");
     }
 }

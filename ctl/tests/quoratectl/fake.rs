@@ -16,8 +16,6 @@ use tonic::{Code, Status};
 pub(crate) struct Replica {
     pub(crate) pools: Vec<v1::PoolStatus>,
     pub(crate) addresses: Vec<v1::AddressInfo>,
-    /// It ignores the newer filters of addresses, like release 0.1.0.
-    pub(crate) is_of_first_release: bool,
     pub(crate) address: v1::GetAddressResponse,
     pub(crate) reservations: Vec<v1::Reservation>,
     pub(crate) nodes: Vec<v1::NodeInfo>,
@@ -89,13 +87,14 @@ impl Replica {
             },
             Call::ListReservations(request) => {
                 let mut reservations = self.reservations.clone();
-                reservations.retain(|reservation| reservation.space == request.space);
+                reservations.retain(|it| request.every_space || it.space == request.space);
                 answer(v1::ListReservationsResponse {
                     header: revision(),
                     reservations,
                     ..Default::default()
                 })
             }
+            Call::ListAgents(_) | Call::ListLabels(_) => header(revision().unwrap_or_default()),
             _ => return None,
         })
     }
@@ -107,6 +106,7 @@ impl Replica {
                 let space = |pool: &v1::PoolStatus| pool.spec.clone().unwrap_or_default().space;
                 let mut pools = self.pools.clone();
                 pools.retain(|pool| request.space.is_empty() || space(pool) == request.space);
+                pools.retain(|pool| pool.is_subnet == request.subnets);
                 let (pools, next_page_token) = page(&pools, &request.page_token);
                 answer(v1::ListPoolsResponse { header, pools, next_page_token })
             }
@@ -114,8 +114,13 @@ impl Replica {
                 let mut addresses = self.addresses.clone();
                 addresses.retain(|info| info.space == request.space);
                 let (addresses, next_page_token) = page(&addresses, &request.page_token);
-                let filtered = !self.is_of_first_release;
-                answer(v1::ListAddressesResponse { header, addresses, next_page_token, filtered })
+
+                answer(v1::ListAddressesResponse {
+                    header,
+                    addresses,
+                    next_page_token,
+                    filtered: true,
+                })
             }
             Call::ListNodes(request) => {
                 let (nodes, next_page_token) = page(&self.nodes, &request.page_token);
@@ -137,7 +142,8 @@ impl Replica {
 
     fn write(&self, call: Call) -> Result<Answer, Status> {
         let header = revision();
-        let pool = |spec| Some(v1::PoolStatus { spec, ..v1::PoolStatus::default() });
+        let usage = Some(v1::PoolUsage { capacity: "254".into(), ..Default::default() });
+        let pool = |spec| Some(v1::PoolStatus { spec, usage, ..v1::PoolStatus::default() });
         match call {
             Call::CreatePool(request) => {
                 answer(v1::CreatePoolResponse { header, pool: pool(request.spec) })
@@ -153,7 +159,7 @@ impl Replica {
                 answer(v1::RetireNodeResponse { header, released: self.released.clone() })
             }
             Call::AcceptNode(_) => answer(v1::AcceptNodeResponse { header, accepted: 3 }),
-            Call::UpgradeCluster(_) => answer(v1::UpgradeClusterResponse { header, version: 2 }),
+            Call::UpgradeCluster(_) => answer(v1::UpgradeClusterResponse { header, version: 5 }),
             Call::AddMember(_)
             | Call::RemoveMember(_)
             | Call::ReplaceMember(_)

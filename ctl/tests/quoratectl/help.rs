@@ -41,9 +41,6 @@ async fn help_fits_a_terminal_of_80_columns() {
     assert!(text.contains("Back up and recover:\n  backup ") && !text.contains("\n  hook "));
     let same = quoratectl(&["help", "node", "retire"]).await.stdout;
     assert_eq!(same, quoratectl(&["node", "retire", "--help"]).await.stdout);
-    // The name in earlier versions still works, and is not advertised.
-    assert!(!text.contains("accept-node"));
-    assert_eq!(quoratectl(&["recovery", "accept-node", "--help"]).await.code, 0);
 }
 
 /// Files that have messages for operators.

@@ -72,7 +72,16 @@ fn pools() -> Vec<v1::PoolStatus> {
         whole_prefix: true,
         ..Default::default()
     };
+    let usage = |capacity: u64, allocated: u64, resting: u64| v1::PoolUsage {
+        capacity: capacity.to_string(),
+        allocated,
+        resting,
+        reserved: "0".into(),
+        free: (capacity - allocated - resting).to_string(),
+        outside: 0,
+    };
     let status = |spec, index, inline, capacity, allocated, cooling| v1::PoolStatus {
+        usage: Some(usage(capacity, allocated, cooling)),
         spec: Some(spec),
         created: revision(index),
         updated: revision(index + 1),
@@ -272,13 +281,13 @@ fn status(role: &str, name: &str) -> v1::GetStatusResponse {
         checkpoint_index: 100,
         purged_index: 50,
         members: if born { vec![member(4711, "q1"), member(815, "q2")] } else { Vec::new() },
-        version: "0.1.0".into(),
+        version: "0.5.0".into(),
         allocations: 17,
         digest: "d1".into(),
         cluster_clock_ms: 5_000,
         recovering: false,
-        cluster_version: 1,
-        supports: 2,
+        cluster_version: 4,
+        supports: 5,
         ..Default::default()
     }
 }
@@ -498,31 +507,19 @@ async fn a_reservation_warns_if_it_fits_other_pods_than_expected() {
         ..Default::default()
     };
     let replica = Replica { nodes: vec![node("east"), node("west")], ..replica("leader", "q1") };
-    for (identity, version, warning) in [
-        ("shop/db-0", 2, "every Kubernetes cluster (east, west)"),
-        ("eats/shop/db-0", 2, "fits no pod yet"),
-        ("east/shop/db-0", 1, "cluster upgrade"),
-        ("east/dev/virt-launcher-web-x7k2p", 2, "is virt-launcher-web\n"),
-        (&format!("east/dev/virt-launcher-{}", "a".repeat(43)), 2, "42 characters"),
-        ("east/shop/db-0", 2, ""),
+    for (identity, warning) in [
+        ("shop/db-0", "every Kubernetes cluster (east, west)"),
+        ("eats/shop/db-0", "fits no pod yet"),
+        ("east/dev/virt-launcher-web-x7k2p", "is virt-launcher-web\n"),
+        (&format!("east/dev/virt-launcher-{}", "a".repeat(43)), "42 characters"),
+        ("east/shop/db-0", ""),
     ] {
-        replica.status.lock().unwrap().cluster_version = version;
         let ended =
             against(&replica, &["reservation", "create", "10.20.0.8", "--identity", identity])
                 .await;
         assert_eq!((ended.code, ended.stderr.is_empty()), (0, warning.is_empty()), "{identity}");
         assert!(ended.stderr.contains(warning), "{}", ended.stderr);
     }
-}
-
-#[tokio::test]
-async fn addresses_in_use_that_an_old_leader_lists_are_not_shown_as_resting() {
-    let ended = against(
-        &Replica { is_of_first_release: true, ..replica("leader", "q1") },
-        &["address", "list", "--resting"],
-    )
-    .await;
-    assert!(ended.stdout.is_empty() && ended.stderr.contains("too old"), "{}", ended.stderr);
 }
 
 #[tokio::test]
@@ -943,12 +940,9 @@ async fn a_recovery_is_shown_and_ended() {
     std::fs::write(&file, "east/a\nnonsense\n").unwrap();
     against(&recovering, &[&finish[..], &["--yes"]].concat()).await.assert_exit(2, &["line 2"]);
 
-    // The second name is that of earlier versions.
-    for verb in ["skip-node", "accept-node"] {
-        let ended = against(&recovering, &["recovery", verb, "east/w", "--yes"]).await;
-        assert_eq!(ended.stdout, "the recovery does not wait for east/w\n");
-        assert!(recovering.asked().pop().unwrap().starts_with("ExcuseNodeRequest"));
-    }
+    let ended = against(&recovering, &["recovery", "skip-node", "east/w", "--yes"]).await;
+    assert_eq!(ended.stdout, "the recovery does not wait for east/w\n");
+    assert!(recovering.asked().pop().unwrap().starts_with("ExcuseNodeRequest"));
 }
 
 #[tokio::test]
@@ -956,9 +950,9 @@ async fn versions_are_shown_and_raised() {
     shown("cluster-version", &["cluster", "version"]).await;
     let replica = replica("leader", "q1");
     let ended = against(&replica, &["cluster", "upgrade", "--yes"]).await;
-    assert_eq!(ended.stdout, "the cluster now has version 2\n", "{}", ended.stderr);
+    assert_eq!(ended.stdout, "the cluster now has version 5\n", "{}", ended.stderr);
     // The newest version that a replica supports.
-    assert!(replica.asked().pop().unwrap().contains("version: 2"));
+    assert!(replica.asked().pop().unwrap().contains("version: 5"));
 }
 
 #[tokio::test]

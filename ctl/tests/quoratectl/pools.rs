@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 use crate::fake::{Ended, Replica, quoratectl, snapshot};
 use crate::{addresses, against, pools, replica, temporary_file};
 
-/// The pools, counted by a replica of this release. The first one is disabled.
+/// The pools with reservations and larger counts. The first one is disabled.
 fn counted() -> Vec<v1::PoolStatus> {
     let mut pools = pools();
     let counts = [(65_268_u128, 17, 3), (1 << 80, 0, 0), (2, 0, 0)];

@@ -39,14 +39,14 @@ async fn tables_of_all_tools_mean_the_same_as_yaml() {
 }
 
 #[tokio::test]
-async fn yaml_that_only_libyaml_allows_means_the_same() {
-    for file in [
-        "version: 1\nreservations:\n  [\n\t{address: 10.0.0.5,\n\tnote: 12}\n\t]\n",
-        "version: 1\nreservations:\n- address: \"10.0.0.5\"#printer\n  note: 12\n",
+async fn yaml_that_only_libyaml_allows_is_refused_with_its_cause() {
+    for (file, cause) in [
+        ("version: 1\nreservations:\n  [\n\t{address: 10.0.0.5}\n\t]\n", "line 4 has a tab"),
+        ("version: 1\nreservations:\n- address: \"10.0.0.5\"#printer\n", "line 3: comment"),
         // PyYAML writes this with the option to quote everything.
-        "\"version\": !!int \"1\"\n\"reservations\":\n- \"address\": \"10.0.0.5\"\n  \"note\": !!int \"12\"\n",
+        ("\"version\": !!int \"1\"\n\"reservations\": []\n", "line 1: remove the tag"),
     ] {
-        assert_eq!(sent(file).await, ["|10.0.0.5|10.0.0.5||12"], "{file}");
+        run("apply -f FILE", file.as_bytes()).await.assert_exit(1, &[cause]);
     }
 }
 
@@ -65,7 +65,7 @@ async fn an_address_on_a_line_of_its_own_does_not_make_yaml_a_table() {
         "exclude: [\n  10.0.0.7/32,\n]\ncidr: 10.0.0.0/24\nversion: 1\n",
         "gateway:\r  10.0.0.1\rcidr: 10.0.0.0/24\rversion: 1\r",
         "? version\n: 1\n? cidr\n:\n  10.0.0.0/24\n",
-        "!!str \"version\": !!int |-\n  1\n!!str \"cidr\":\n  10.0.0.0/24\n",
+        "!!str \"version\": |-\n  1\n!!str \"cidr\":\n  10.0.0.0/24\n",
         "dns:\n  search:\n    [a, ip, b]\ncidr: 10.0.0.0/24\nversion: 1\n",
     ] {
         assert_eq!(sent(file).await, [""; 0], "{file}");

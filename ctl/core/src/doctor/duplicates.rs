@@ -37,7 +37,7 @@ pub(super) fn check(survey: &Survey) -> Check {
     add_old_conflicts(check, survey)
 }
 
-/// The reservations that a recovery has made below cluster version 4.
+/// The reservations that the recovery of an early release has made.
 fn add_old_conflicts(check: Check, survey: &Survey) -> Check {
     let is_complete = |agent: &v1::AgentInfo| match &agent.status {
         _ if agent.unreported => false,

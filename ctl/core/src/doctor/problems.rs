@@ -104,9 +104,6 @@ checks! {
         NODE_RELEASES: Note, "nodes run another release",
             "Nodes run another release than the replicas.",
             "docs/operate/upgrade.md";
-        OLD_REPLICAS: Note, "too old for some checks",
-            "Replicas are too old for some of the checks.",
-            "docs/operate/upgrade.md";
     }
     "disks": "Whether each replica has at least twice its `--min-free-mib` of free space." {
         DISKS_FULL: Warning, "nearly full",
@@ -245,7 +242,7 @@ checks! {
              a pool or its group.",
             "docs/operate/topology.md#when-no-pool-fits";
         OLD_ORDER: Note, "groups keep an old order",
-            "Groups keep the order of release 0.3.0, in which a more specific pool can come later.",
+            "Groups keep an old order, in which a more specific pool can come later.",
             "docs/operate/upgrade.md#the-order-in-groups";
         MOVING: Note, "a move is not finished",
             "Pools have moved, and their old networks are still there. Restart the pods there, and repeat the move.",

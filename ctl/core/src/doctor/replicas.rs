@@ -178,12 +178,10 @@ pub(super) fn versions(survey: &Survey) -> Check {
             [version, plugin_version].iter().any(|one| !one.is_empty() && !releases.contains(one));
         differs.then(|| format!("agent {version}, plugin {plugin_version}"))
     });
-    let old = of_replicas(survey, |status| (status.wall_ms == 0).then(|| status.version.clone()));
     Check::new("versions", version.map(|version| format!("cluster version {version}")))
         .find(&problems::MIXED_RELEASES, mixed)
         .find(&problems::UPGRADE_PENDING, pending)
         .find(&problems::NODE_RELEASES, nodes)
-        .find(&problems::OLD_REPLICAS, old)
 }
 
 pub(super) fn disks(survey: &Survey) -> Check {
@@ -211,9 +209,6 @@ pub(super) fn backups(survey: &Survey) -> Check {
     let summary = match age_ms {
         Some(age_ms) => format!("the newest is {} old", roughly(age_ms)),
         None if max_ms > 0 => "the first one is not due yet".to_owned(),
-        None if (1..3).contains(&newest.cluster_version) => {
-            "not watched below cluster version 3".to_owned()
-        }
         None => "no schedule is set, so none is overdue".to_owned(),
     };
     // The first one has had at least as much time as the leader has led.

@@ -11,7 +11,7 @@ use quorate_proto::v1::{self, Consistency};
 use crate::error::{Error, Result};
 use crate::query::placement::{label_conditions, subnets, subnets_of_nodes};
 use crate::query::replicas::{Answer, ask_responsive};
-use crate::query::{self, WATCHING_VERSION, spaces};
+use crate::query::{self, spaces};
 use crate::session::Session;
 use crate::time;
 use crate::view::cluster::ClusterStatus;
@@ -49,7 +49,7 @@ pub struct Survey {
     pub agents: Option<Vec<v1::AgentInfo>>,
     /// Addresses that several pods use.
     pub duplicates: Option<Duplicates>,
-    /// The reservations for conflicts from before cluster version 4. Read only from that version on, and outside a recovery.
+    /// The reservations for conflicts that an early release has made. Read only outside a recovery.
     pub old_conflicts: Vec<v1::Reservation>,
     /// The reservations that probes have made.
     pub(crate) answered: Vec<v1::Reservation>,
@@ -101,14 +101,8 @@ impl Survey {
                 survey.keep(query::node_infos(session).await).map(|it| Reports::of(&it, &[]));
         }
         if survey.agents.is_some() {
-            // Replicas that support this version look for duplicates. The empty answer of others must not pass for health.
-            let all_look = survey.statuses().all(|one| one.supports >= WATCHING_VERSION);
-            // An agent of an earlier release counts the containers that lack their addresses, and does not name them.
-            let mut statuses = survey.agents.iter().flatten().filter_map(|one| one.status.as_ref());
-            let all_look = all_look
-                && super::nodes::unchecked(&survey).is_empty()
-                && !statuses
-                    .any(|one| one.ledger_differences > 0 && one.checked_incarnation.is_empty());
+            // An empty answer must not pass for health while ledgers are unchecked.
+            let all_look = super::nodes::unchecked(&survey).is_empty();
             let found = survey.keep(query::duplicates(session).await);
             survey.duplicates = found.filter(|found| all_look || found.count > 0);
             survey.read_reservations(session).await;
@@ -128,15 +122,11 @@ impl Survey {
             MAX_REFUSALS,
         )
         .await;
-        survey.refusals =
-            survey.keep(log).filter(|log| log.cluster_version >= 2).map(|log| log.events);
+        survey.refusals = survey.keep(log).map(|log| log.events);
         survey
     }
 
     async fn read_reservations(&mut self, session: &Session) {
-        if self.statuses().all(|it| it.cluster_version < query::RECORDING_VERSION) {
-            return;
-        }
         let all = query::reservations(session, "", true).await;
         let all = self.keep(all).unwrap_or_default().into_iter();
         (self.answered, self.old_conflicts) = all.partition(|it| it.responder.is_some());
@@ -151,12 +141,10 @@ impl Survey {
         session
     }
 
-    /// Records the error of a read, unless the replicas are only too old for it.
+    /// Records the error of a read.
     pub fn keep<T>(&mut self, read: Result<T>) -> Option<T> {
-        match &read {
-            Err(error) if error.is_unsupported() => {}
-            Err(error) => self.failures.push(error.to_string()),
-            Ok(_) => {}
+        if let Err(error) = &read {
+            self.failures.push(error.to_string());
         }
         read.ok()
     }

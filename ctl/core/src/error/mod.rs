@@ -113,9 +113,6 @@ pub enum Error {
          `quoratectl cluster version`"
     )]
     Incomplete(&'static str),
-    /// The leader ignored a part of the request.
-    #[error("the leader's release is too old to {0}: upgrade the replicas")]
-    LeaderTooOld(&'static str),
     /// A page of a list names itself as the next one.
     #[error(
         "the replica sends the same page of a list again and again. This is a bug: please report it"
@@ -192,12 +189,6 @@ impl Error {
         if let Error::Call { source, .. } = self { source.reason } else { None }
     }
 
-    /// Whether the release of the replicas or the cluster version is too old for a call.
-    pub fn is_unsupported(&self) -> bool {
-        self.reason() == Some(Reason::VersionUnsupported)
-            || matches!(self, Error::Call { source, .. } if source.code == Code::Unimplemented)
-    }
-
     /// Whether the cluster could not be reached, or did not answer in time.
     pub fn is_unreachable(&self) -> bool {
         self.exit_code() == 3
@@ -229,7 +220,6 @@ impl Error {
             | Error::NoSuchResponder(_)
             | Error::NoSuchPool { .. }
             | Error::Incomplete(_)
-            | Error::LeaderTooOld(_)
             | Error::PageLoop
             | Error::Output(_) => 1,
         }

@@ -332,7 +332,7 @@ mod tests {
             found,
             [("no known node has the label rak=r12; the nearest is rack=r12".to_owned(), true)]
         );
-        // Release 0.3.0 has stored such names.
+        // Old data can have such names.
         let mut old = pools(&["nodes: [a]"]).remove(0);
         old.placement.as_mut().unwrap().nodes[0].name = "storage[01-08]".to_owned();
         assert!(fleet().unfit(&[&old])[0].is_mistyped);

@@ -90,15 +90,6 @@ impl<'a> Finder<'a> {
         self.request.page_size = self.left.try_into().unwrap_or(u32::MAX).min(pages::PAGE_SIZE);
         let page = self.session.client.list_addresses(self.request.clone(), self.session.budget());
         let page = page.await.map_err(Error::call("addresses were not listed"))?;
-        let v1::ListAddressesRequest { resting, free, outside, pod_namespace, cidr, .. } =
-            &self.request;
-        if !page.filtered
-            && (*resting || *free || *outside || !pod_namespace.is_empty() || !cidr.is_empty())
-        {
-            return Err(Error::LeaderTooOld(
-                "filter by --pod, --namespace, --cidr, --outside, --cooling or --free",
-            ));
-        }
         if !pages::turn(&mut self.request.page_token, page.next_page_token)? {
             self.searches.pop_front();
         }

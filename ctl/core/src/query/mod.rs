@@ -15,10 +15,6 @@ use crate::view::duplicate::Duplicates;
 use crate::view::node::Node;
 use finder::Finder;
 
-/// From this cluster version on, the state has the agents' checks and the ranges that were given back.
-pub const WATCHING_VERSION: u32 = 3;
-/// The cluster version from which on the cluster records every running pod that a node reports.
-pub const RECORDING_VERSION: u32 = 4;
 /// An agent reports every minute, and 15 s after a failure. One that has not done so for this long is silent.
 pub const SILENT_AGENT_MS: u64 = 90_000;
 
@@ -52,10 +48,7 @@ pub async fn node_infos_of(session: &Session, cluster: &str) -> Result<Vec<v1::N
             Ok((answer.nodes, answer.next_page_token))
         }
     });
-    let mut nodes = nodes.await?;
-    // Earlier releases ignore the filter.
-    nodes.retain(|info| is_in(&info.node, cluster));
-    Ok(nodes)
+    nodes.await
 }
 
 /// The lists of nodes that controllers have published in the present recovery.
@@ -129,13 +122,7 @@ pub async fn agents(session: &Session, node: Option<&v1::Node>) -> Result<Vec<v1
 
 /// Asks the leader: a replica that is joining does not know it yet.
 pub async fn is_recovering(session: &Session) -> Result<bool> {
-    Ok(standing(session).await?.0)
-}
-
-/// Whether the cluster recovers, and its version; 0 if the replica does not say.
-pub async fn standing(session: &Session) -> Result<(bool, u32)> {
-    let answer = first_node(session, "").await?;
-    Ok((answer.recovering, answer.header.unwrap_or_default().cluster_version))
+    Ok(first_node(session, "").await?.recovering)
 }
 
 /// The shortest list of a Kubernetes cluster's nodes, for the rest of the answer. The roles of that cluster may read it.
@@ -205,7 +192,7 @@ pub(crate) fn is_way_back(handover: &v1::Handover) -> bool {
     progress.is_ok_and(|progress| progress["back"] == true)
 }
 
-/// The addresses that several pods use. A leader of an earlier release finds none.
+/// The addresses that several pods use.
 pub async fn duplicates(session: &Session) -> Result<Duplicates> {
     let request = v1::ListAgentsRequest { page_size: 1, duplicates: true, ..Default::default() };
     let answer = session.client.list_agents(request, session.budget()).await;

@@ -6,42 +6,14 @@ use futures::future::try_join_all;
 use ipnet::IpNet;
 use quorate_proto::v1;
 
-use super::{pages, spaces, standing};
-use crate::error::{Error, PartError, Result};
+use super::{pages, spaces};
+use crate::error::{Error, Result};
 use crate::session::Session;
 use crate::view::placement::node_name;
 
 /// Most nodes whose subnets are read with a call for each. The replica looks at all subnets in each call, so for more nodes
 /// one list of all is faster.
 const MAX_SINGLE_NODES: usize = 16;
-
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "{settings} need cluster version {version}. Install release 0.{version}.0 or later on all replicas, then run \
-     `quoratectl cluster upgrade`"
-)]
-struct TooOld {
-    settings: &'static str,
-    version: u32,
-}
-
-impl PartError for TooOld {}
-
-/// Refuses pools with settings that the cluster does not know. Replicas of earlier releases would store the pools without
-/// them, and give their addresses to every pod.
-pub async fn check_version(session: &Session, pools: &[v1::PoolSpec]) -> Result<()> {
-    let version = pools.iter().map(v1::PoolSpec::needed_version).max().unwrap_or(0);
-    let settings = match version {
-        // Each command that disables a pool checks its result.
-        ..=2 => return Ok(()),
-        3 => "groups, limits and perNode",
-        _ => "node selectors, priorities and moves",
-    };
-    if standing(session).await?.1 < version {
-        return Err(TooOld { settings, version }.into());
-    }
-    Ok(())
-}
 
 /// The nodes whose labels have been set: all, or those that fit `node`.
 pub async fn labels(session: &Session, node: Option<&v1::Node>) -> Result<Vec<v1::NodeLabels>> {
@@ -64,11 +36,8 @@ pub async fn subnets(
     session: &Session,
     request: v1::ListPoolsRequest,
 ) -> Result<Vec<v1::PoolStatus>> {
-    let only_declared = request.declared;
     let request = v1::ListPoolsRequest { subnets: true, ..request };
     let mut all = spaces::pools_by(session, request, session.budget()).await?;
-    // Earlier releases ignore these filters.
-    all.retain(|pool| pool.is_subnet && !(only_declared && pool.inline));
     all.sort_by_cached_key(|pool| {
         let spec = pool.spec.as_ref()?;
         Some((spec.space.clone(), group_of(pool).to_owned(), spec.cidr.parse::<IpNet>().ok()))
@@ -115,17 +84,12 @@ pub(super) async fn subnets_named(
     Ok(found)
 }
 
-/// The labels of a node, if they have been set, and its subnets. Earlier releases have neither.
+/// The labels of a node, if they have been set, and its subnets.
 pub async fn of_node(
     session: &Session,
     node: &v1::Node,
 ) -> Result<(Option<Vec<v1::Label>>, Vec<v1::PoolStatus>)> {
-    let labels = match labels(session, Some(node)).await {
-        Err(Error::Call { source, .. }) if source.code == tonic::Code::Unimplemented => {
-            return Ok(Default::default());
-        }
-        other => other?.pop().map(|it| it.labels),
-    };
+    let labels = labels(session, Some(node)).await?.pop().map(|it| it.labels);
     let request = v1::ListPoolsRequest { node: Some(node.clone()), ..Default::default() };
     Ok((labels, subnets(session, request).await?))
 }
@@ -153,7 +117,7 @@ pub fn label_conditions(pool: &v1::PoolSpec) -> impl Iterator<Item = v1::LabelVa
     exact.chain(pool.selection.iter().flat_map(|it| &it.node_selector).cloned())
 }
 
-/// The groups that keep the order of release 0.3.0, each as `SPACE:GROUP` with one of its pools.
+/// The groups that keep the old order, each as `SPACE:GROUP` with one of its pools.
 pub fn groups_in_old_order(pools: &[v1::PoolStatus]) -> impl Iterator<Item = String> {
     let old = pools.iter().filter(|pool| pool.keeps_old_order);
     let by_group = BTreeMap::from_iter(old.filter_map(|pool| {

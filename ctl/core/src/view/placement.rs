@@ -8,8 +8,7 @@ use serde::Serialize;
 use super::findings::OUTDATED_MS;
 use super::parts::some;
 
-/// The keys of a pool that `quoratectl apply` reads. Empty ones are left out, so that release 0.2.0 can apply a file
-/// with other pools.
+/// The keys of a pool that `quoratectl apply` reads. Empty ones are left out.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Placement {

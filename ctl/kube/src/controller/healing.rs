@@ -99,10 +99,7 @@ pub(super) async fn run(controller: &Controller, mut secrets: SettingsSecrets) {
 
 impl Task<'_> {
     async fn round(&mut self, secrets: &mut SettingsSecrets) -> Result<()> {
-        let (look, replicas) = match look(&self.controller.session).await {
-            Err(error) if error.is_unsupported() => return Ok(()),
-            looked => looked?,
-        };
+        let (look, replicas) = look(&self.controller.session).await?;
         let works = look.leader().is_some_and(|leader| !leader.recovering);
         let stored = if works { None } else { secrets.read().await? };
         match self.healer.next_step(&look, stored.map(Backup::head), self.started.elapsed()) {

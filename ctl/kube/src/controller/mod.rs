@@ -32,7 +32,7 @@ use kube::runtime::events::{Event, EventType, Recorder};
 use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::parse;
-use quorate_ctl_core::query::{self, WATCHING_VERSION};
+use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
 use quorate_metrics::log::{self, LogFormat};
 use quorate_proto::v1;
@@ -124,11 +124,6 @@ enum ControllerError {
          this cluster"
     )]
     OtherCluster { certificate: String, given: String },
-    #[error(
-        "the controller needs cluster version {WATCHING_VERSION}. Install release 0.3.0 or later on all replicas, then run \
-         `quoratectl cluster upgrade`"
-    )]
-    TooOld,
     #[error("Kubernetes has not listed its {0} yet")]
     Unlisted(&'static str),
 }
@@ -227,14 +222,9 @@ impl Controller {
         pause.min(self.settings.interval)
     }
 
-    /// The first page of this cluster's nodes, for its header and the state of the recovery. Replicas of earlier releases
-    /// would store pools without their limits.
+    /// The first page of this cluster's nodes, for its header and the state of the recovery.
     async fn standing(&self) -> Result<v1::ListNodesResponse> {
-        let first = query::first_node(&self.session, &self.settings.cluster).await?;
-        match first.header.as_ref().map_or(0, |header| header.cluster_version) {
-            ..WATCHING_VERSION => Err(ControllerError::TooOld.into()),
-            _ => Ok(first),
-        }
+        query::first_node(&self.session, &self.settings.cluster).await
     }
 
     /// A node of this cluster.

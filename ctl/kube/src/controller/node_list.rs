@@ -8,7 +8,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Node;
 use kube::core::PartialObjectMeta;
 use quorate_ctl_core::error::{Error, Result};
-use quorate_ctl_core::query::{self, RECORDING_VERSION};
+use quorate_ctl_core::query;
 use quorate_proto::limits::{MAX_SHOWN, MAX_SHOWN_IN_LIST};
 use quorate_proto::v1::{self, CertificateKind, NodeCondition, ReportStanding};
 use tokio::time::sleep;
@@ -31,8 +31,8 @@ pub(super) async fn run(controller: &Controller) {
 async fn round(controller: &Controller) -> Result<()> {
     let Controller { session, settings, .. } = controller;
     let standing = query::first_node(session, &settings.cluster).await?;
-    let v1::Header { incarnation, cluster_version, .. } = standing.header.unwrap_or_default();
-    if !standing.recovering || cluster_version < RECORDING_VERSION {
+    let v1::Header { incarnation, .. } = standing.header.unwrap_or_default();
+    if !standing.recovering {
         return Ok(());
     }
     let list = Some(v1::NodeList {

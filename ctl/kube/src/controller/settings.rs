@@ -58,8 +58,7 @@ pub(super) async fn run(controller: &Controller, mut secrets: SettingsSecrets) {
 
 /// The cluster has no settings to give yet, or another controller was faster.
 fn is_harmless(error: &Error) -> bool {
-    error.is_unsupported()
-        || error.reason() == Some(Reason::Recovering)
+    error.reason() == Some(Reason::Recovering)
         || error.of_part().is_some_and(KubernetesError::is_outdated)
 }
 

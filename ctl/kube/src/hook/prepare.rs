@@ -4,7 +4,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::output::print_note;
-use quorate_ctl_core::query::{self, WATCHING_VERSION};
+use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::findings::{OUTDATED_MS, node_of};
 use quorate_proto::v1;
@@ -79,12 +79,6 @@ async fn prepare_settings(hook: &Hook<'_>, kubernetes: &Kubernetes, is_new: bool
 async fn check_shared_is_unused(session: &Session) -> Result<()> {
     if matches!(Replicas::ask(session).await, Replicas::Uninitialized | Replicas::Lost) {
         return Ok(());
-    }
-    if query::standing(session).await?.1 < WATCHING_VERSION {
-        return Err(HookError::SharedInUse(
-            "nodes need until `quoratectl cluster upgrade`".to_owned(),
-        )
-        .into());
     }
     let uses_it = |agent: &&v1::AgentInfo| {
         agent.certificate() == v1::CertificateKind::Shared && agent.age_ms < OUTDATED_MS

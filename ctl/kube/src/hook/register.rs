@@ -3,7 +3,7 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::output::print_note;
-use quorate_ctl_core::query::{self, WATCHING_VERSION};
+use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
 
 use super::Hook;
@@ -13,15 +13,9 @@ use crate::{Kubernetes, NAME, registration};
 /// The service account of the chart's agents.
 const ACCOUNT: &str = "quorate-agent";
 
-/// Registers the cluster. Before `cluster upgrade` there is nothing to do yet.
+/// Registers the cluster.
 pub(super) async fn refresh(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> Result<()> {
     let session = kubernetes.session(hook.options).await?;
-    if query::first_node(&session, cluster).await?.header.unwrap_or_default().cluster_version
-        < WATCHING_VERSION
-    {
-        print_note("nodes can enrol after `quoratectl cluster upgrade`");
-        return Ok(());
-    }
     register(hook, kubernetes, &session, cluster).await
 }
 

@@ -16,7 +16,6 @@ mod objects;
 mod pod;
 mod pool;
 mod range;
-mod stream;
 
 pub(crate) use definition::{Definition, OtherPool};
 pub(crate) use inventory::Inventory;

@@ -2,8 +2,9 @@
 //! so memory grows with the number of pods and not with their size.
 
 use std::fmt;
-use std::io::{self, BufRead as _, BufReader, Read};
+use std::io::{self, BufReader, Read};
 
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use quorate_netconf::config::address::{parse_cidr, parse_ip};
 use quorate_proto::identity::{Identity, Origin};
 use quorate_text::words::excerpt;
@@ -16,7 +17,6 @@ use serde_json::Value;
 use super::lenient::{Fields, Text};
 use super::object_limit::{ObjectLimit, end_object};
 use super::pool::StoredEntries;
-use super::stream::Decoder;
 use super::{Definition, IpPool, IpReservation, Meta, Phase, Pod, pod};
 
 /// Largest file in MiB.
@@ -54,9 +54,14 @@ pub(super) fn parse_json(source: impl Read) -> io::Result<Vec<Object>> {
 
 /// Parses one or more documents of JSON or YAML.
 pub(super) fn parse(source: impl Read) -> io::Result<Vec<Object>> {
-    let mut text = BufReader::new(Decoder::new(source)?);
-    let start = text.fill_buf()?;
-    if let Err(error @ encoding::Error::Compressed) = encoding::text(start) {
+    let mut decoded =
+        DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
+    let mut start = Vec::new();
+    decoded.by_ref().take(64 << 10).read_to_end(&mut start)?;
+    let text = BufReader::with_capacity(64 << 10, start.chain(decoded));
+    if let Err(error @ (encoding::Error::Compressed | encoding::Error::NotText)) =
+        encoding::text(&start)
+    {
         return Err(io::Error::other(error));
     }
     match start.trim_ascii_start() {

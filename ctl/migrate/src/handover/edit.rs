@@ -70,7 +70,7 @@ impl Division {
         self.part.iter().copied().filter(|net| given.overlaps((*net).into())).collect()
     }
 
-    /// Release 0.2.0, and people who edit by hand, add the part without a note in the definition.
+    /// People who edit by hand add the part without a note in the definition.
     fn has_added(&self, definition: &Definition, net: IpNet) -> bool {
         let original = self.original.get(&definition.meta.to_string());
         self.part.contains(&net) && !original.is_some_and(|nets| nets.contains(&net))

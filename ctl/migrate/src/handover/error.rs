@@ -57,10 +57,6 @@ pub(crate) enum HandoverError {
     )]
     MayBeDuplicates(String),
     #[error(
-        "nothing was changed: the cluster is at version {0}, and this needs version 2. Run `quoratectl cluster upgrade`"
-    )]
-    VersionTooLow(u32),
-    #[error(
         "nothing was changed: this would make {0} handovers of {1} bytes, and a cluster has at most {MAX_HANDOVERS} \
          with {MAX_HANDOVER_BYTES} bytes. Name fewer networks, finish the handovers that `quoratectl doctor` lists, \
          or forget a range that was given back with `quoratectl takeover --abandon`"

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::output::print_note;
-use quorate_ctl_core::query::{self, WATCHING_VERSION};
+use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
@@ -27,7 +27,7 @@ pub(crate) struct Agents<'a> {
     cluster: String,
     skipped: &'a [String],
     with_pods: BTreeSet<String>,
-    /// Every node that this run has seen, with its last check. Below cluster version 3, a new leader forgets both.
+    /// Every node that this run has seen, with its last check.
     seen: BTreeMap<String, Option<v1::Revision>>,
     refusals: usize,
 }
@@ -45,20 +45,8 @@ impl<'a> Agents<'a> {
             seen: BTreeMap::new(),
             refusals: 0,
         };
-        agents.read(session, false).await?;
+        agents.read(session).await?;
         Ok(agents)
-    }
-
-    /// Warns if the cluster cannot remember the nodes.
-    pub(crate) async fn warn_if_old(session: &Session) -> Result<()> {
-        let version = calls::cluster_version(session).await?;
-        if version < WATCHING_VERSION {
-            print_note(&format!(
-                "warning: at cluster version {version}, only this command remembers which agents it waits for. A node \
-                 that was silent before it started can be missed. Run `quoratectl cluster upgrade`"
-            ));
-        }
-        Ok(())
     }
 
     /// Also waits for the nodes of these pods, which may have no agent yet.
@@ -72,8 +60,7 @@ impl<'a> Agents<'a> {
         session: &Session,
         wait: &Wait,
     ) -> Result<Vec<String>> {
-        let version = calls::cluster_version(session).await?;
-        self.read(session, version >= WATCHING_VERSION).await?;
+        self.read(session).await?;
         let nodes: BTreeSet<_> = self.with_pods.iter().chain(self.seen.keys()).collect();
         let has_checked =
             |node: &String| self.seen.get(node).is_some_and(|at| order(*at) >= order(wait.since));
@@ -82,20 +69,18 @@ impl<'a> Agents<'a> {
         Ok(missing.cloned().collect())
     }
 
-    async fn read(&mut self, session: &Session, is_replicated: bool) -> Result<()> {
+    async fn read(&mut self, session: &Session) -> Result<()> {
         let agents = query::agents(session, None).await?;
         let mut unlisted: BTreeSet<_> = self.seen.keys().cloned().collect();
         for agent in agents {
             let Some(node) = agent.node.filter(|node| node.cluster == self.cluster) else {
                 continue;
             };
-            let sent = agent.status.filter(|_| !is_replicated).and_then(|it| it.handovers_checked);
             unlisted.remove(&node.name);
-            let last = self.seen.entry(node.name).or_default();
-            *last = agent.handovers_checked.or(sent).or(last.filter(|_| !is_replicated));
+            self.seen.insert(node.name, agent.handovers_checked);
         }
-        if is_replicated && !unlisted.is_empty() {
-            // Those that the state knows were retired. The others were silent since before the upgrade or a restore.
+        if !unlisted.is_empty() {
+            // Those that the state knows were retired. The others were silent since before a restore.
             for node in query::node_infos(session).await?.into_iter().filter_map(|info| info.node) {
                 if node.cluster == self.cluster && unlisted.contains(&node.name) {
                     self.seen.remove(&node.name);

@@ -67,7 +67,6 @@ pub async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) ->
     let imports = Imports::of(&scope);
     let mut agents = Agents::new(session, &cluster, &arguments.skip_node).await?;
     agents.expect(&imports);
-    Agents::warn_if_old(session).await?;
     let plan = plan(session, &cluster, &scope, &imports).await?;
     let possible =
         async { calls::check_room(session, &calls::of(session, &scope.ranges).await?).await };

@@ -3,7 +3,7 @@
 use ipnet::IpNet;
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::output::print_note;
-use quorate_ctl_core::query::{WATCHING_VERSION, spaces};
+use quorate_ctl_core::query::spaces;
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 use quorate_proto::v1::pool_choice::Choice;
@@ -23,47 +23,31 @@ impl Takeover<'_> {
         export::prepare(self.kubectl, scope, self.arguments.whereabouts_namespace.as_deref())
     }
 
-    /// Marks the ranges as returned, so that Quorate gives none of their addresses. An older cluster cannot store that,
-    /// and their handovers end.
+    /// Marks the ranges as returned, so that Quorate gives none of their addresses.
     pub(super) async fn give_back(&self, ranges: &[MovingRange]) -> Result<()> {
-        let can_mark = self.can_mark().await?;
         for moving in ranges {
-            if can_mark && (moving.is_stored() || moving.returned != Returned::Wholly) {
+            if moving.is_stored() || moving.returned != Returned::Wholly {
                 calls::save(self.session, &mut moving.as_returned()).await?;
-            } else if moving.is_stored() {
-                calls::end(self.session, &mut moving.handover.clone()).await?;
             }
         }
         Ok(())
     }
 
-    /// Whether the cluster can mark a range as returned. Warns if it cannot.
-    async fn can_mark(&self) -> Result<bool> {
-        let version = calls::cluster_version(self.session).await?;
-        if version < WATCHING_VERSION {
-            print_note(&format!(
-                "warning: at cluster version {version}, Quorate still assigns addresses of the range to any definition that \
-                 asks. Run `quoratectl cluster upgrade`, then this command again"
-            ));
-        }
-        Ok(version >= WATCHING_VERSION)
-    }
-
-    /// Marks ranges that whereabouts has already: after a way back below cluster version 3, or after a restore.
+    /// Marks ranges that whereabouts has already: after a restore, or in old data.
     pub(super) async fn mark_returned(
         &self,
         scope: &Scope<'_>,
         mut ranges: Vec<MovingRange>,
     ) -> Result<()> {
         ranges.retain(|moving| moving.returned != Returned::Wholly);
-        if ranges.is_empty() || !self.can_mark().await? {
+        if ranges.is_empty() {
             return Ok(());
         }
         self.check_way_back(scope).await?;
         let planned: Vec<_> = ranges.iter().map(MovingRange::as_returned).collect();
         calls::check_room(self.session, &planned).await?;
         let nets = some_of(ranges.iter().map(|moving| moving.range.net));
-        // Not an error, since scripts of release 0.2.0 run the command to see that a move is done.
+        // Not an error, since scripts run the command to see that a move is done.
         if self.arguments.consent.dry_run || !self.arguments.consent.yes {
             print_note(&format!(
                 "warning: Quorate still assigns addresses of {nets} to any definition that asks. To stop that, run this \

@@ -121,9 +121,6 @@ pub async fn run(session: &Session, kubectl: &Kubectl, arguments: TakeoverArgs) 
         ranges: Vec::new(),
         setbacks: 0,
     };
-    if !arguments.back {
-        Agents::warn_if_old(session).await?;
-    }
     takeover.begin().await?;
     while !takeover.ranges.is_empty() && !arguments.consent.dry_run {
         takeover.step().await?;

@@ -56,7 +56,7 @@ pub(crate) struct List {
     #[command(flatten)]
     only: ClusterFilter,
     /// List released addresses that are not free yet, and the identities for which they wait
-    #[arg(long = "cooling", alias = "resting")]
+    #[arg(long = "cooling")]
     resting: bool,
     /// List addresses that a pool could assign now
     #[arg(long, conflicts_with_all = ["resting", "pod", "namespace", "node", "cluster", "sort"])]

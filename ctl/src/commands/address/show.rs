@@ -59,8 +59,7 @@ impl Verb for Show {
         let answer = answer.map_err(Error::call(format!("address {address} was not read")))?;
         let outside = answer.pools.is_empty();
         if let Some(at) = at {
-            let past =
-                answer.past.ok_or(Error::LeaderTooOld("say who had an address at a given time"))?;
+            let past = answer.past.ok_or(Error::Incomplete("owner at that time"))?;
             output::write(
                 session.output,
                 &PastOwners::new(space.clone(), address.to_string(), at, past),

@@ -97,9 +97,8 @@ fn documents(text: &str) -> Result<Declared, Problem> {
         };
         // The parser can take such a line for the end of the one before it.
         let before = error.place.map_or(0, |(line, _)| line.saturating_sub(1));
-        let find = |text: &str| Some((1..).zip(text.lines()).skip(before).take(2).find(is_odd)?.0);
-        // A tab inside brackets is not the cause.
-        let odd = find(text).and_then(|_| find(&yaml::repaired(text)));
+        let odd =
+            (1..).zip(text.lines()).skip(before).take(2).find(is_odd).map(|(number, _)| number);
         match odd.filter(|_| !text.trim_start().starts_with('{')) {
             Some(number) => Problem::Indentation(number),
             None => error.into(),

@@ -14,7 +14,6 @@ use clap::builder::NonEmptyStringValueParser;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
-use quorate_ctl_core::query::placement::check_version;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
 use quorate_netconf::addresses::Span;
@@ -73,7 +72,6 @@ impl Verb for Apply {
         let Apply { files, dry_run, prune, if_diff } = self;
         let if_diff = if_diff.unwrap_or_default();
         let request = v1::ApplyPoolsRequest { dry_run, prune, if_diff, ..file::read(&files)? };
-        check_version(session, &request.pools).await?;
         let answer = apply(session, request.clone()).await?;
         let changes = answer.pools.clone();
         output::write(session.output, &Diff::new(answer, dry_run))?;
@@ -84,7 +82,7 @@ impl Verb for Apply {
         }
         for change in changes {
             let Some((before, after)) = change.before.zip(change.after) else { continue };
-            note_if_widened(session, &before, &after).await;
+            note_if_widened(&before, &after);
             if change.left_outside > 0 && !dry_run {
                 warn_about_outsiders(session, &PoolName { space: after.space, name: after.name })
                     .await;

@@ -11,6 +11,7 @@ use quorate_ctl_core::session::Session;
 use quorate_proto::backup::{self, BackupError, Reader};
 use quorate_proto::v1;
 use quorate_proto::v1::backup_part::Part;
+use tempfile::TempPath;
 use tonic::Streaming;
 
 use super::view::Backup;
@@ -81,15 +82,11 @@ async fn next_part(parts: &mut Streaming<v1::BackupPart>) -> Result<Option<v1::B
     Ok(part.map_err(BackupFileError::CutOff)?)
 }
 
-/// The file of an incomplete backup. It is deleted unless it was renamed.
-pub(super) struct Partial(pub(super) PathBuf);
+/// How the name of an incomplete backup begins.
+pub(super) const PARTIAL: &str = "quorate-partial-";
 
-impl Drop for Partial {
-    fn drop(&mut self) {
-        // Fails if the file was renamed, as it should be.
-        drop(std::fs::remove_file(&self.0));
-    }
-}
+/// The file of an incomplete backup. It is deleted unless it was renamed.
+pub(super) struct Partial(pub(super) TempPath);
 
 impl Partial {
     /// One that is to become `file`.
@@ -102,9 +99,13 @@ impl Partial {
             return Err(Error::FileExists(file.to_owned()));
         }
         check_folder(folder_of(file))?;
-        let mut name = file.as_os_str().to_owned();
-        name.push(".partial");
-        Ok(Partial(PathBuf::from(name)))
+        Partial::in_folder(folder_of(file))
+    }
+
+    /// An empty one, whose name begins with [`PARTIAL`].
+    pub(super) fn in_folder(folder: &Path) -> Result<Partial> {
+        let file = tempfile::Builder::new().prefix(PARTIAL).tempfile_in(folder);
+        Ok(Partial(file.map_err(failed(folder))?.into_temp_path()))
     }
 
     /// Checks it, and gives it its name.
@@ -116,7 +117,7 @@ impl Partial {
 
     pub(super) fn rename(self, file: &Path) -> Result<()> {
         File::open(&self.0).and_then(|file| file.sync_all()).map_err(failed(file))?;
-        std::fs::rename(&self.0, file).map_err(failed(file))?;
+        self.0.persist(file).map_err(|error| failed(file)(error.error))?;
         File::open(folder_of(file)).and_then(|folder| folder.sync_all()).map_err(failed(file))
     }
 }

@@ -112,7 +112,7 @@ pub(super) async fn get(store: &Store, place: &Place, name: &str) -> Result<Loca
     }
     let copy = store.partial()?;
     store.get(name, &copy.0).await?;
-    checked(copy.0.clone(), shown, Some(copy))
+    checked(copy.0.to_path_buf(), shown, Some(copy))
 }
 
 fn checked(path: PathBuf, name: String, copy: Option<Partial>) -> Result<LocalBackup> {

@@ -12,7 +12,6 @@ use quorate_ctl_kube::connect;
 use quorate_ctl_recovery::Backup as _;
 use quorate_proto::{sources, v1};
 use quorate_text::words::escape;
-use tonic::Code;
 
 use super::file::{Content, download, verified};
 use super::newest;
@@ -192,18 +191,6 @@ fn may_pass(error: &Error) -> bool {
 
 async fn record(session: &Session, place: &str) -> Result<()> {
     let request = v1::RecordBackupRequest { place: place.to_owned() };
-    match session.client.record_backup(request, session.budget()).await {
-        Err(error)
-            if error.code == Code::Unimplemented
-                || error.reason == Some(Reason::VersionUnsupported) =>
-        {
-            print_note(
-                "note: doctor and the alert know the age of backups only after `quoratectl cluster upgrade`",
-            );
-            Ok(())
-        }
-        answer => answer
-            .map(drop)
-            .map_err(Error::call("the backup is stored, but its time was not noted")),
-    }
+    let answer = session.client.record_backup(request, session.budget()).await;
+    answer.map(drop).map_err(Error::call("the backup is stored, but its time was not noted"))
 }

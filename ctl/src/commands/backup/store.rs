@@ -7,11 +7,9 @@ use std::{fs, io};
 use quorate_ctl_core::error::{Error, Result};
 
 use super::bucket::Bucket;
-use super::file::{self, Partial, check_folder, failed};
+use super::file::{self, PARTIAL, Partial, check_folder, failed};
 use super::place::Place;
 
-/// How the names of incomplete backups begin.
-const PARTIAL: &str = "quorate-partial-";
 /// An older one was left by a run that was killed.
 const ABANDONED: Duration = Duration::from_secs(3_600);
 
@@ -60,10 +58,10 @@ impl Store {
         for entry in fs::read_dir(&folder).map_err(failed(&folder))?.flatten() {
             let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
             if entry.file_name().to_string_lossy().starts_with(PARTIAL) && age() > Some(ABANDONED) {
-                drop(Partial(entry.path()));
+                drop(fs::remove_file(entry.path()));
             }
         }
-        Ok(Partial(folder.join(format!("{PARTIAL}{:016x}", rand::random::<u64>()))))
+        Partial::in_folder(&folder)
     }
 
     /// Stores a backup that was checked. A copy in a bucket is read back and checked too.

@@ -14,7 +14,7 @@ use super::view::{Backup, StoredBackup};
 const TIME: &str = "%Y%m%dT%H%M%S%.3fZ";
 /// How much of a cluster's id is in a name.
 const ID_CHARS: usize = 8;
-/// Follows the id in the name of a settings backup. Earlier releases ignore such a file.
+/// Follows the id in the name of a settings backup.
 const SETTINGS: &str = ".settings";
 /// How far the clock of a replica may be ahead of ours.
 const CLOCKS_DIFFER_MS: u64 = 3_600_000;

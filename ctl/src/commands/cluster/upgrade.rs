@@ -5,10 +5,7 @@ use quorate_client::Reason;
 use quorate_ctl_core::confirm::{self, Confirmed};
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
-use quorate_ctl_core::output::{self, print_note};
-use quorate_ctl_core::query::placement::groups_in_old_order;
-use quorate_ctl_core::query::spaces;
-use quorate_ctl_core::session::Session;
+use quorate_ctl_core::output;
 use quorate_ctl_core::view::Message;
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
@@ -16,9 +13,6 @@ use quorate_text::view::{Style, View as _};
 
 use super::version::versions;
 use crate::verb::Verb;
-
-/// The cluster version in which the more specific pool of a group comes first.
-const REORDERING_VERSION: u32 = 4;
 
 /// Raise the version of the cluster, once all replicas run the new build
 ///
@@ -61,27 +55,6 @@ impl Verb for Upgrade {
         Error::Call { what: "the cluster was not upgraded".to_owned(), source, remedy }
     })?;
         let message = format!("the cluster now has version {}", answer.version);
-        output::write(session.output, &Message(message))?;
-        if answer.version >= REORDERING_VERSION {
-            note_old_orders(session).await;
-        }
-        Ok(())
+        output::write(session.output, &Message(message))
     }
-}
-
-/// The upgrade is done, so this cannot fail the command. `doctor` names the same groups.
-async fn note_old_orders(session: &Session) {
-    let pools = spaces::pools(session, "", session.budget()).await.unwrap_or_default();
-    let groups = Vec::from_iter(groups_in_old_order(&pools));
-    if groups.is_empty() {
-        return;
-    }
-    print_note(
-        "note: in a group, the more specific pool now comes first. That would change these groups, so they keep their old order:",
-    );
-    groups.iter().for_each(|group| print_note(&format!("  {group}")));
-    print_note(
-        "To switch a group to the new order, give one of its pools a priority: `quoratectl pool update POOL --priority 0`. \
-         See docs/operate/upgrade.md#the-order-in-groups",
-    );
 }

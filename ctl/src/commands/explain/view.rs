@@ -110,11 +110,6 @@ impl Explanation {
         let lost =
             log.lost.iter().filter(|it| it.until_wall_ms == 0 || it.until_wall_ms >= oldest_ms);
         self.notes.extend(lost.map(|lost| format!("Its {}.", lost_sentence(lost))));
-        if log.cluster_version < 2 {
-            self.notes.push(
-                "Refused ADDs are recorded only after `quoratectl cluster upgrade`.".to_owned(),
-            );
-        }
         if self.holds.is_empty() && self.networks.is_empty() {
             let start = log.start.filter(|start| start.trimmed);
             let since = start.map(|start| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::output::print_note;
-use quorate_ctl_core::query::{self, RECORDING_VERSION, SILENT_AGENT_MS};
+use quorate_ctl_core::query::{self, SILENT_AGENT_MS};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::node::full_name;
 use quorate_proto::v1;
@@ -15,9 +15,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns when the leader has a report of the node, or its agent counts as silent. A recovery waits for the reports by itself.
 pub(super) async fn wait_for(session: &Session, cluster: &str, name: &str) -> Result<()> {
-    let (is_recovering, version) = query::standing(session).await?;
     let node = v1::Node { cluster: cluster.to_owned(), name: name.to_owned() };
-    if is_recovering || version < RECORDING_VERSION || !has_agent(session, &node).await? {
+    if query::is_recovering(session).await? || !has_agent(session, &node).await? {
         return Ok(());
     }
     let Some(left) = time_left(session, &node).await? else { return Ok(()) };

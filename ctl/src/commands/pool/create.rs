@@ -5,7 +5,6 @@ use ipnet::IpNet;
 use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::parse;
-use quorate_ctl_core::query::placement::check_version;
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 
@@ -51,7 +50,6 @@ impl Verb for Create {
         let mut spec =
             v1::PoolSpec { space, name, cidr: cidr.to_string(), ..v1::PoolSpec::default() };
         fields.apply(&mut spec)?;
-        check_version(session, std::slice::from_ref(&spec)).await?;
         let request = v1::CreatePoolRequest { spec: Some(spec) };
         let answer = session.client.create_pool(request, session.budget()).await;
         let pool = answer.map_err(Error::call(what))?.pool.ok_or(Error::Incomplete("pool"))?;

@@ -71,7 +71,7 @@ impl Verb for Drain {
 
 /// Whether a network without known pods has none. If that is not certain, a command that is to `wait` fails, and any other says why.
 pub(super) async fn is_surely_empty(session: &Session, what: String, wait: bool) -> Result<bool> {
-    let why = if query::standing(session).await?.0 {
+    let why = if query::is_recovering(session).await? {
         "the cluster is recovering. The recovery must end first".to_owned()
     } else {
         let nodes = query::node_infos(session).await?;

@@ -3,7 +3,7 @@
 use clap::Args;
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
-use quorate_ctl_core::query::placement::{group_of, placement_of, subnets};
+use quorate_ctl_core::query::placement::{placement_of, subnets};
 use quorate_ctl_core::query::spaces;
 use quorate_ctl_core::view::FileVersion;
 use quorate_ctl_kube::connect;
@@ -38,8 +38,6 @@ impl Verb for List {
         let (space, group) = (self.space.unwrap_or_default(), self.group.unwrap_or_default());
         let request = v1::ListPoolsRequest { space, group, ..Default::default() };
         let mut pools = spaces::pools_by(session, request.clone(), session.budget()).await?;
-        // Earlier releases ignore the filter.
-        pools.retain(|pool| request.group.is_empty() || group_of(pool) == request.group);
         if self.subnets {
             let has_node = |subnet: &v1::PoolStatus| {
                 placement_of(subnet).is_some_and(|it| !it.nodes.is_empty())

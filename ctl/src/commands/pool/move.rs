@@ -9,7 +9,7 @@ use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{List, print_note};
 use quorate_ctl_core::parse;
-use quorate_ctl_core::query::placement::{check_version, former_name, subnets};
+use quorate_ctl_core::query::placement::{former_name, subnets};
 use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
@@ -99,7 +99,6 @@ impl Verb for Move {
                 check_is_free(&pool, old, cidr, &all)?;
                 check_has_no_declared_subnets(session, &pool, old).await?;
             }
-            check_version(session, std::slice::from_ref(&new)).await?;
             let after = replace(session, &before, new).await?;
             print_note(&format!(
                 "Pool {pool} has moved from {} to {cidr}. If a file or an object declares it, change that too.",

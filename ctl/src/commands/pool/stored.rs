@@ -74,12 +74,7 @@ pub(super) async fn set_disabled(
     if old.disabled() == disabled {
         return Ok(before);
     }
-    let after =
-        replace(session, &before, v1::PoolSpec { disabled: Some(disabled), ..old.clone() }).await?;
-    if definition(&after)?.disabled() != disabled {
-        return Err(Error::LeaderTooOld("disable a pool"));
-    }
-    Ok(after)
+    replace(session, &before, v1::PoolSpec { disabled: Some(disabled), ..old.clone() }).await
 }
 
 pub(super) fn definition(pool: &v1::PoolStatus) -> Result<&v1::PoolSpec> {

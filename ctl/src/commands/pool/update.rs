@@ -6,8 +6,6 @@ use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_core::parse;
-use quorate_ctl_core::query::placement::check_version;
-use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 
@@ -52,7 +50,6 @@ impl Verb for Update {
         let old = definition(&before)?;
         let mut spec = old.clone();
         fields.apply(&mut spec)?;
-        check_version(session, std::slice::from_ref(&spec)).await?;
         if let Some(cidr) = cidr {
             spec.cidr = cidr.to_string();
             if old.name == old.cidr && spec.cidr != old.cidr {
@@ -62,7 +59,7 @@ impl Verb for Update {
         let after = replace(session, &before, spec.clone()).await?;
         let has_outsiders = after.usage.as_ref().is_some_and(|usage| usage.outside > 0);
         show(session, "updated", after)?;
-        note_if_widened(session, old, &spec).await;
+        note_if_widened(old, &spec);
         warn_about(session, &[&spec]).await;
         if has_outsiders {
             warn_about_outsiders(session, &pool).await;
@@ -72,7 +69,7 @@ impl Verb for Update {
 }
 
 /// Says what a wider network does not change.
-pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: &v1::PoolSpec) {
+pub(crate) fn note_if_widened(old: &v1::PoolSpec, new: &v1::PoolSpec) {
     let networks = old.cidr.parse::<IpNet>().ok().zip(new.cidr.parse::<IpNet>().ok());
     let is_wider = networks.is_some_and(|(old, new)| old != new && new.contains(&old));
     // The pods of a parent have the prefix length of their subnets.
@@ -84,18 +81,9 @@ pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: 
          only through a router",
         old.name, old.cidr
     ));
-    if keeps_broadcast_back(session).await {
-        print_note(
-            "note: until they restart, the pool does not assign the network address and broadcast address that they use",
-        );
-    } else if let Ok(IpNet::V4(network)) = old.cidr.parse() {
-        print_note(&format!(
-            "warning: they cannot reach a pod that gets their broadcast address. Keep it back: `quoratectl reservation \
-             create {} --space {}`",
-            network.broadcast(),
-            old.space
-        ));
-    }
+    print_note(
+        "note: until they restart, the pool does not assign the network address and broadcast address that they use",
+    );
     print_note(&format!(
         "warning: if a network has the \"range\" {}, change that too: it no longer uses this pool's gateway",
         old.cidr
@@ -109,11 +97,4 @@ pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: 
             print_note(&format!("note: its {bound} address is still {new}"));
         }
     }
-}
-
-/// Whether the cluster itself keeps back the broadcast address of running pods.
-async fn keeps_broadcast_back(session: &Session) -> bool {
-    const SINCE_VERSION: u32 = 4;
-    let status = session.client.get_status(v1::GetStatusRequest::default(), session.budget()).await;
-    status.is_ok_and(|status| status.cluster_version >= SINCE_VERSION)
 }

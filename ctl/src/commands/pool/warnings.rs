@@ -50,7 +50,7 @@ pub(crate) async fn warn_about(session: &Session, pools: &[&v1::PoolSpec]) {
     );
     let in_old_order =
         stored.iter().filter(|pool| pool.keeps_old_order).flat_map(|pool| &pool.spec);
-    let advice = "the group keeps the order of release 0.3.0. To switch the whole group to the new one, give a pool a priority";
+    let advice = "the group keeps an old order. To switch the whole group to the new one, give a pool a priority";
     show(
         "order",
         in_old_order

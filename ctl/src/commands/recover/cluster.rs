@@ -164,11 +164,11 @@ impl<'a> Replacement<'a> {
         Ok(())
     }
 
-    /// Whether the recovery began with data from before `cluster upgrade`, and a backup is from after it.
+    /// Whether an early release began the recovery, and a backup is from after the raise of its data.
     fn would_lose_backup(&self, look: &Look) -> bool {
         let state = look.leader().and_then(|leader| leader.state.as_ref());
         state.filter(|state| state.basis.is_none()).is_some_and(|state| {
-            self.heads().iter().any(|head| head.settings.is_some() || head.version > state.version)
+            self.heads().iter().any(|head| head.settings.is_some() || head.version >= state.version)
         })
     }
 

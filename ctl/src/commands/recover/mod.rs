@@ -84,7 +84,7 @@ enum RecoverError {
     )]
     NoSource,
     #[error(
-        "the backup is newer than the replicas' data, which is from before `quoratectl cluster upgrade`. To load it, start \
+        "the backup may be newer than the replicas' data, whose recovery an early release has begun. To load it, start \
          all replicas with empty data folders, and run this command again. To lose its settings instead, give --without-backup"
     )]
     NotLoadable,
@@ -112,11 +112,6 @@ enum RecoverError {
          that is dead, and --skip-silent to go on without the others"
     )]
     Silent(String),
-    #[error(
-        "these nodes have not reported: {0}. Going on without them is not safe at this cluster version: run `quoratectl \
-         cluster upgrade`, and then this command again"
-    )]
-    OldVersion(String),
 }
 
 impl PartError for RecoverError {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_ctl_core::error::{Error, Result};
-use quorate_ctl_core::query::{self, RECORDING_VERSION};
-use quorate_ctl_core::replicas::{names, progress};
+use quorate_ctl_core::query;
+use quorate_ctl_core::replicas::progress;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::placement::node_name;
 use quorate_ctl_recovery::{Reports, expected_nodes};
@@ -67,9 +67,6 @@ pub(super) async fn finish(
     let asks = arguments.asks()?;
     let Some(nodes) = wait(replacement, knowledge).await? else { return Ok(None) };
     let (reports, asked_about) = (nodes.reports(), incarnation(session).await?);
-    if !reports.silent.is_empty() && query::standing(session).await?.1 < RECORDING_VERSION {
-        return Err(RecoverError::OldVersion(names(&reports.silent)).into());
-    }
     if reports.all().is_empty() {
         return Err(RecoverError::NoNodes.into());
     }

@@ -14,11 +14,8 @@ pub(super) fn show(look: &Look, step: &Step, backups: &[LocalBackup]) {
         if !backups.is_empty() {
             let knows_age =
                 look.leader().and_then(|it| it.state.as_ref()).is_some_and(|it| it.basis.is_some());
-            let why = if knows_age {
-                "none is newer"
-            } else {
-                "this recovery began below cluster version 4"
-            };
+            let why =
+                if knows_age { "none is newer" } else { "an early release began this recovery" };
             say("", &format!("No backup is loaded now, because {why}."));
         }
     } else {

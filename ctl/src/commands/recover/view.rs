@@ -84,7 +84,7 @@ impl Losses {
             all.push(task.to_owned());
         }
         if self.has_virtual_machines {
-            let task = "If a virtual machine has migrated with an address from whereabouts, or before release 0.3.0, check its \
+            let task = "If a virtual machine has migrated with an address from whereabouts, or under an early release, check its \
                         address: see docs/operate/live-migration.md#in-a-recovery in the manual.";
             all.push(task.to_owned());
         }

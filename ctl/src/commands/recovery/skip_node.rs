@@ -21,11 +21,7 @@ use crate::verb::Verb;
 ///
 /// If the node is dead, use quoratectl node retire instead.
 #[derive(Debug, Args)]
-// Scripts may use the alias. It is hidden because it reads like `node accept`, which does something else.
-#[command(
-    alias = "accept-node",
-    after_help = "Example:\n  quoratectl recovery skip-node east/worker-17"
-)]
+#[command(after_help = "Example:\n  quoratectl recovery skip-node east/worker-17")]
 pub(crate) struct SkipNode {
     /// Cluster and name of the node, as its agent was given them
     #[arg(value_name = "CLUSTER/NODE", value_parser = parse::node)]

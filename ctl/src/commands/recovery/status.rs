@@ -4,7 +4,7 @@ use clap::Args;
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
-use quorate_ctl_core::query::{self, RECORDING_VERSION};
+use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::time;
 use quorate_ctl_core::view::node::Node;
@@ -43,16 +43,8 @@ impl Verb for Status {
 }
 
 pub(super) async fn read(session: &Session, cluster: &str) -> Result<Recovery> {
-    let v1::ListNodesResponse { header, recovering, lost_pools, survived_wall_ms, .. } =
+    let v1::ListNodesResponse { recovering, lost_pools, survived_wall_ms, .. } =
         query::first_node(session, cluster).await?;
-    let version = header.unwrap_or_default().cluster_version;
-    if recovering && (1..RECORDING_VERSION).contains(&version) {
-        print_note(&format!(
-            "note: the cluster is at version {version}. Run `quoratectl cluster upgrade` before you skip or retire a node, or \
-             finish the recovery. Below version {RECORDING_VERSION}, a node that reports late is not recorded, and its \
-             addresses can be assigned again"
-        ));
-    }
     let nodes = query::nodes_of(session, cluster).await?;
     if let Some(node) =
         nodes.iter().find(|node| node.is_awaited() && node.certificate == Some("revoked"))

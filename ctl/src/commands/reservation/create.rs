@@ -11,7 +11,7 @@ use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
 use quorate_netconf::addresses::Span;
-use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin};
+use quorate_proto::identity::{Identity, Origin};
 use quorate_proto::v1;
 
 use super::view::{Reservation, range_text};
@@ -121,16 +121,7 @@ async fn warn_about_identity(session: &Session, identity: &str) -> Result<()> {
     let cluster = identity.rsplitn(3, '/').nth(2);
     let name = identity.rsplit('/').next().unwrap_or_default();
     warn_about_vm_name(name);
-    warn_about_clusters(session, identity, cluster).await?;
-    if cluster.is_some() || name.starts_with(LAUNCHER_PREFIX) {
-        let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
-        if status.map_err(Error::call("the cluster's version was not read"))?.cluster_version == 1 {
-            print_note(
-                "warning: until `quoratectl cluster upgrade`, only the NAMESPACE/NAME of a pod fits that pod",
-            );
-        }
-    }
-    Ok(())
+    warn_about_clusters(session, identity, cluster).await
 }
 
 async fn warn_about_clusters(

@@ -32,17 +32,8 @@ impl Verb for List {
         let space = self.space;
         let pools =
             spaces::pools(session, space.as_deref().unwrap_or(""), session.budget()).await?;
-        let mut unlisted = spaces::names(&pools);
-        let first = space.clone().unwrap_or_else(|| "default".to_owned());
-        unlisted.remove(&first);
-        let mut reservations = query::reservations(session, &first, space.is_none()).await?;
-        // Replicas of 0.1.0 list one space at a time.
-        if reservations.iter().all(|reservation| reservation.space == first) {
-            for space in unlisted {
-                reservations.extend(query::reservations(session, &space, false).await?);
-            }
-            reservations.sort_by(|one, other| one.space.cmp(&other.space));
-        }
+        let of = space.as_deref().unwrap_or_default();
+        let reservations = query::reservations(session, of, space.is_none()).await?;
         if let Some(space) = space.filter(|_| pools.is_empty() && reservations.is_empty()) {
             return Err(Error::NoSuchSpace(space));
         }

@@ -19,7 +19,7 @@ pub(crate) struct Reservation {
     identity: Option<String>,
     note: Option<String>,
     revision: Option<Revision>,
-    /// Left out unless a probe has made it, because earlier releases cannot apply a saved list that has this key.
+    /// Left out unless a probe has made it.
     #[serde(skip_serializing_if = "Option::is_none")]
     responder: Option<Responder>,
 }

@@ -3,9 +3,7 @@
 mod aliases;
 mod view;
 
-use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -203,12 +201,10 @@ fn pack(parts: &Parts) -> Result<Vec<u8>> {
 
 /// Writes a file that only its owner can read. It gets its name when it is complete.
 fn save(path: &Path, bytes: &[u8]) -> Result<()> {
-    let partial = path.with_added_extension(format!("{}.partial", std::process::id()));
     let write = || -> io::Result<()> {
-        let mut file =
-            OpenOptions::new().write(true).create_new(true).mode(0o600).open(&partial)?;
-        let written = file.write_all(bytes).and_then(|()| fs::rename(&partial, path));
-        written.inspect_err(|_| drop(fs::remove_file(&partial)))
+        let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(Path::new(".")))?;
+        file.write_all(bytes)?;
+        Ok(file.into_temp_path().persist(path)?)
     };
     write().map_err(|source| Error::File { path: path.to_owned(), source })
 }

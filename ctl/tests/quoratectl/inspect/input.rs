@@ -39,7 +39,7 @@ async fn encodings_and_repeated_objects_give_the_same_result() {
     let singly: String = items.iter().map(ToString::to_string).collect();
     for file in [
         marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         marked.into_bytes(),
         (text.replace("10.0.0.128/25", "10.0.0.0/25") + &singly).into_bytes(),
     ] {

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_client::{CallError, Effect, Reason};
+use quorate_client::{CallError, Effect};
 use quorate_ctl_core::error::Error;
 use quorate_proto::v1::{self, EventKind};
 use tokio::sync::watch;
@@ -13,7 +13,6 @@ use tokio::time::{sleep, timeout};
 
 use super::super::mirror::{Listing, key};
 use super::super::{Controller, GATHER};
-use super::NamesError;
 
 /// The name of this part in messages and metrics.
 const TASK: &str = "address_changes";
@@ -55,7 +54,8 @@ pub(super) async fn follow(controller: &Controller, changes: &watch::Sender<Chan
         let mut pause = GATHER;
         if let Err(error) = follow_once(controller, changes).await {
             let is_refused = error.effect == Effect::Refused;
-            let retry = controller.end_round(TASK, Err(explained(error)));
+            let retry = controller
+                .end_round(TASK, Err(Error::call("changes of addresses cannot be watched")(error)));
             // Otherwise the client has already waited between its attempts.
             if is_refused {
                 pause = retry;
@@ -63,14 +63,6 @@ pub(super) async fn follow(controller: &Controller, changes: &watch::Sender<Chan
         }
         sleep(pause).await;
     }
-}
-
-/// Earlier releases refuse the role, and advise another certificate. A refusal for the certificate itself has metadata.
-fn explained(error: CallError) -> Error {
-    if error.reason == Some(Reason::PermissionDenied) && error.metadata.is_empty() {
-        return NamesError::OldReplicas.into();
-    }
-    Error::call("changes of addresses cannot be watched")(error)
 }
 
 /// Returns when the stream ends, as with its leader. A new one starts with a full round, so it needs no position.

@@ -55,10 +55,6 @@ enum NamesError {
          no recovery begins within two minutes, run `kubectl -n {namespace} delete endpointslices -l {SERVICE_NAME}={name}`"
     )]
     OlderData { namespace: String, name: String },
-    #[error(
-        "the replicas do not tell the controller when an address is released, so its DNS name is removed late. Upgrade them to release 0.4.0"
-    )]
-    OldReplicas,
 }
 
 impl PartError for NamesError {}

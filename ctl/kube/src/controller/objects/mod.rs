@@ -30,7 +30,7 @@ use tokio::time::Instant;
 
 use super::mirror::Mirror;
 use super::nodes::NODES;
-use super::{AT_ONCE, Controller, ControllerError, keys_of, set_keys, wait};
+use super::{AT_ONCE, Controller, keys_of, set_keys, wait};
 use crate::KubernetesError;
 pub use declarations::Declarations;
 use object::{Kind, Object};
@@ -305,8 +305,7 @@ fn duplicate(object: &Object, owner: &Object) -> Verdict {
 
 /// An object that was ready stays so while Quorate does not answer: an outage must not rewrite all of them.
 fn unreached(object: &Object, error: &Error) -> Verdict {
-    // After a restore of a backup from before the upgrade, Quorate may lack the pool.
-    let may_lack_it = matches!(error.of_part(), Some(ControllerError::TooOld)) || is_empty(error);
+    let may_lack_it = is_empty(error);
     match (&object.declared, error) {
         (Err(mistake), _) if !object.is_deleted => {
             Verdict::Condition(Why::Invalid, mistake.clone())
@@ -407,19 +406,15 @@ async fn write_status(controller: &Controller, before: &Object, status: Status) 
 
 #[cfg(test)]
 mod tests {
-    use std::assert_matches;
-
     use serde_json::json;
 
     use super::*;
 
     #[test]
-    fn an_object_stays_ready_in_an_outage_but_not_below_the_version() {
+    fn an_object_stays_ready_in_an_outage() {
         let raw = json!({"metadata": {"name": "a"}, "spec": {"cidr": "10.0.0.0/24"}});
         let mut object = Object::new(Kind::Pool, serde_json::from_value(raw).unwrap());
         object.status.set(object.generation, Why::Applied, "");
         assert_eq!(unreached(&object, &Error::Usage("no answer")), Verdict::Nothing);
-        let verdict = unreached(&object, &ControllerError::TooOld.into());
-        assert_matches!(verdict, Verdict::Condition(Why::Waiting, _));
     }
 }

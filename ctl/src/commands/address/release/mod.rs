@@ -11,7 +11,7 @@ use clap::Args;
 use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
-use quorate_ctl_core::query::{self, WATCHING_VERSION, spaces};
+use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::{confirm, parse};
 use quorate_ctl_kube::connect;
@@ -194,7 +194,7 @@ async fn ask_agent(
 /// node whose agent is about to report.
 async fn knows_all_agents(session: &Session) -> bool {
     let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
-    status.is_ok_and(|status| status.cluster_version >= WATCHING_VERSION && !status.recovering)
+    status.is_ok_and(|status| !status.recovering)
 }
 
 /// The holders of an address in one space, or in all.

@@ -32,7 +32,7 @@ pub(crate) struct Pool {
     inline: bool,
     #[serde(flatten)]
     usage: Usage,
-    /// The fullest first. Left out if there is none, so that release 0.2.0 can apply the file.
+    /// The fullest first. Left out if there is none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ranges: Vec<Range>,
     /// Only of a pool with `perNode`.
@@ -101,10 +101,10 @@ impl Row for Pool {
         Column::wide("CAPACITY", |pool| Cell::whole(&pool.usage.capacity_text)),
         Column::new("ALLOCATED", |pool| Cell::whole(pool.usage.allocated)),
         Column::new("COOLING", |pool: &Pool| Cell::whole(pool.usage.resting)).in_csv_as("resting"),
-        Column::narrow("RESERVED", |pool| optional(pool.usage.reserved_text.as_deref().map(short))),
-        Column::wide("RESERVED", |pool| optional(pool.usage.reserved_text.as_ref())),
-        Column::narrow("FREE", |pool| optional(pool.usage.free_text.as_deref().map(short))),
-        Column::wide("FREE", |pool| optional(pool.usage.free_text.as_ref())),
+        Column::narrow("RESERVED", |pool| Cell::whole(short(&pool.usage.reserved_text))),
+        Column::wide("RESERVED", |pool| Cell::whole(&pool.usage.reserved_text)),
+        Column::narrow("FREE", |pool| Cell::whole(short(&pool.usage.free_text))),
+        Column::wide("FREE", |pool| Cell::whole(&pool.usage.free_text)),
         Column::narrow("USE", |pool| {
             if pool.settings.disabled {
                 Cell::whole("off")
@@ -116,7 +116,7 @@ impl Row for Pool {
             Cell::Name(pool.ranges.first().map(Range::brief).unwrap_or_default())
         }),
         Column::wide("USED PERCENT", |pool| optional(pool.usage.used_percent)),
-        Column::new("OUTSIDE", |pool| optional(pool.usage.outside)),
+        Column::new("OUTSIDE", |pool| Cell::whole(pool.usage.outside)),
         Column::wide("DISABLED", |pool| Cell::whole(pool.settings.disabled)),
         Column::wide("GATEWAY", |pool| optional(pool.settings.gateway.as_ref())),
         Column::wide("ORDER", |pool| Cell::whole(pool.settings.order)),
@@ -166,7 +166,7 @@ impl Pool {
         let any = |has: fn(&Pool) -> bool| pools.iter().any(has);
         let has_spaces = any(|pool| pool.settings.space != DEFAULT_SPACE);
         let has_resting = any(|pool| pool.usage.resting > 0);
-        let has_reserved = any(|pool| pool.usage.reserved > Some(0));
+        let has_reserved = any(|pool| pool.usage.reserved > 0);
         List::new(output)
             .column_if("SPACE", has_spaces)
             .column_if("CIDR", any(|pool| pool.settings.name != pool.settings.cidr))
@@ -176,7 +176,7 @@ impl Pool {
             .column_if("COOLING", has_resting)
             .column_if("RESERVED", has_reserved)
             .column_if("FULLEST RANGE", any(|pool| !pool.ranges.is_empty()))
-            .column_if("OUTSIDE", any(|pool| pool.usage.outside > Some(0)))
+            .column_if("OUTSIDE", any(|pool| pool.usage.outside > 0))
     }
 }
 

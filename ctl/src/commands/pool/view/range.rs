@@ -32,7 +32,7 @@ impl Range {
     /// The share that is used or reserved, as `doctor` judges it. Rounded down, so that 100 means full.
     pub(super) fn taken_percent(&self) -> u64 {
         let Usage { allocated, reserved, capacity, .. } = self.usage;
-        let taken = allocated.saturating_add(reserved.unwrap_or(0)).min(capacity);
+        let taken = allocated.saturating_add(reserved).min(capacity);
         taken.saturating_mul(100).checked_div(capacity).unwrap_or(100)
     }
 
@@ -42,8 +42,7 @@ impl Range {
 
     pub(super) fn describe(&self) -> String {
         let Usage { allocated, resting, capacity_text, reserved_text, free_text, .. } = &self.usage;
-        let [reserved, free] =
-            [reserved_text, free_text].map(|it| it.as_deref().map(short).unwrap_or_default());
+        let [reserved, free] = [reserved_text, free_text].map(|it| short(it));
         let (name, capacity) = (self.name(), short(capacity_text));
         format!(
             "{name}: {allocated} of {capacity} in use, {resting} cooling, {reserved} reserved, {free} free"

@@ -1,13 +1,11 @@
 //! How full a pool is.
 
-use quorate_ctl_core::view::parts::shown;
 use quorate_proto::v1;
 use quorate_text::view::Value;
 use quorate_text::words::escape;
 use serde::Serialize;
 
-/// Capacity = allocated + resting + reserved + free. Numbers saturate at 2^64-1, and their texts are exact. What replicas
-/// of release 0.1.0 do not count is null.
+/// Capacity = allocated + resting + reserved + free. Numbers saturate at 2^64-1, and their texts are exact.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Usage {
@@ -17,36 +15,33 @@ pub(super) struct Usage {
     /// The earlier name of `resting`.
     cooling: u64,
     pub(super) resting: u64,
-    pub(super) reserved: Option<u64>,
-    pub(super) reserved_text: Option<String>,
-    free: Option<u64>,
-    pub(super) free_text: Option<String>,
+    pub(super) reserved: u64,
+    pub(super) reserved_text: String,
+    free: u64,
+    pub(super) free_text: String,
     /// Rounded down, so that 100 means full. Null without a capacity.
     pub(super) used_percent: Option<u64>,
-    pub(super) outside: Option<u64>,
+    pub(super) outside: u64,
 }
 
 impl From<&v1::PoolStatus> for Usage {
     fn from(status: &v1::PoolStatus) -> Usage {
-        let usage = status.usage.as_ref();
+        let usage = status.usage.clone().unwrap_or_default();
         let number = |text: &str| text.parse().unwrap_or(u64::MAX);
-        let capacity_text =
-            usage.map_or_else(|| status.capacity.to_string(), |it| it.capacity.clone());
-        let capacity = number(&capacity_text);
-        let (allocated, resting) =
-            usage.map_or((status.allocated, status.cooling), |it| (it.allocated, it.resting));
+        let (capacity, allocated, resting) =
+            (number(&usage.capacity), usage.allocated, usage.resting);
         Usage {
             capacity,
-            capacity_text,
+            capacity_text: usage.capacity,
             allocated,
             cooling: resting,
             resting,
-            reserved: usage.map(|it| number(&it.reserved)),
-            reserved_text: usage.map(|it| it.reserved.clone()),
-            free: usage.map(|it| number(&it.free)),
-            free_text: usage.map(|it| it.free.clone()),
+            reserved: number(&usage.reserved),
+            reserved_text: usage.reserved,
+            free: number(&usage.free),
+            free_text: usage.free,
             used_percent: allocated.min(capacity).saturating_mul(100).checked_div(capacity),
-            outside: usage.map(|it| it.outside),
+            outside: usage.outside,
         }
     }
 }
@@ -62,18 +57,16 @@ impl Usage {
     }
 
     pub(super) fn rows(&self) -> Vec<(&'static str, Value)> {
-        let free = shown(self.free_text.as_ref());
+        let free = escape(&self.free_text);
         let mut rows = vec![
             ("Capacity", escape(&self.capacity_text).into()),
             ("Allocated", self.allocated.into()),
             ("Cooling", self.resting.into()),
-            ("Reserved", shown(self.reserved_text.as_ref()).into()),
-            ("Free", if self.free == Some(0) { Value::Bad(free) } else { Value::Plain(free) }),
+            ("Reserved", escape(&self.reserved_text).into()),
+            ("Free", if self.free == 0 { Value::Bad(free) } else { Value::Plain(free) }),
             ("In use", self.share().into()),
         ];
-        rows.extend(
-            self.outside.filter(|count| *count > 0).map(|count| ("In use outside", count.into())),
-        );
+        rows.extend((self.outside > 0).then(|| ("In use outside", self.outside.into())));
         rows
     }
 }
