@@ -249,8 +249,6 @@ pub enum RunEvent {
         wanted: u64,
         /// Number of containers that got an address.
         given: u64,
-        /// The addresses that the leader has reserved for a conflict.
-        reserved: BTreeSet<IpAddr>,
     },
     /// The state of a replica, read from its memory.
     ReplicaHolds(ReplicaState),
@@ -398,13 +396,6 @@ pub struct LeaderState {
     pub is_recovering: bool,
     /// What it has for the range of whereabouts.
     pub range: RangeService,
-}
-
-impl LeaderState {
-    /// Is the version high enough for G13 and G14?
-    pub fn has_version_3(&self) -> bool {
-        self.version >= 3
-    }
 }
 
 /// Whether Quorate serves a range.

@@ -56,9 +56,9 @@ pub struct Plan {
     /// After a restore, the operator also skips a further node that runs on without its agent.
     #[serde(default)]
     pub skips_running_node: bool,
-    /// An upgrade begins at cluster version 3. Otherwise it begins at version 2.
-    #[serde(default)]
-    pub upgrades_from_third: bool,
+    /// The replicas start on disks that a release of this cluster version has left. Old volumes are those disks again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_data: Option<u32>,
     /// Nodes of another Kubernetes cluster enrol and renew, until they are revoked, retired or replaced.
     #[serde(default)]
     pub enrols: bool,

@@ -110,8 +110,7 @@ fn panicked(plan: &Plan, log: &EventLog, panic: &(dyn Any + Send)) -> RunReport 
 }
 
 async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
-    cluster.start_all();
-    cluster.initialize(true).await?;
+    let old_volumes = cluster.start_cluster().await?;
     if cluster.plan().losses > 0 {
         return cluster.lose_disks_repeatedly().await;
     }
@@ -130,7 +129,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.start_careless_operator();
     let disaster = cluster.plan().disaster;
     let save = async {
-        let saved = cluster.save(disaster).await;
+        let saved = cluster.save(disaster, old_volumes).await;
         if let Some(node) = &mut skipped {
             node.reuse_addresses().await;
         }
@@ -248,8 +247,7 @@ async fn refill(cluster: &Cluster) {
     let blue = plan.whereabouts.map(|network| (Network::Blue, network.addresses.into()));
     for (network, wanted) in [(Network::Storage, wanted)].into_iter().chain(blue) {
         let given = kubelet::refill(&node, network, wanted).await;
-        let reserved = cluster.reserved_for_conflicts();
-        cluster.record(RunEvent::Refilled { wanted: wanted.into(), given, reserved });
+        cluster.record(RunEvent::Refilled { wanted: wanted.into(), given });
     }
 }
 

@@ -155,7 +155,7 @@ fn describe<'a>(
         RunEvent::AllDisksLost => as_fault("all disks are lost, or go back to old copies"),
         RunEvent::FaultsOver => ("== PHASE", "all faults are over".to_owned()),
         RunEvent::Settled => ("== PHASE", "replicas and nodes have finished their work".to_owned()),
-        RunEvent::Refilled { wanted, given, .. } => {
+        RunEvent::Refilled { wanted, given } => {
             ("== PHASE", format!("{given} of {wanted} new containers got an address"))
         }
         RunEvent::ReplicaHolds(holding) => (&holding.replica, replica(holding)),

@@ -7,7 +7,7 @@ use anyhow::Result;
 use futures::future::try_join_all;
 use quorate_client::Options;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::Instant;
 
 use super::Client;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use nfq::{Message, Verdict};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// The most packets that are delayed at a time. Further ones pass at once.
 const MOST: usize = 8_192;

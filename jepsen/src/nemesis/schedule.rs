@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use quorate_testbed::cluster::Agreement;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::Instant;
 
 use super::fault::{Fault, Kind};

@@ -1,6 +1,6 @@
 //! The report of a run: a single page without external resources that starts with the verdict.
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::over_time;
 use super::results::{Results, nemesis_label, outcome_text};
@@ -23,7 +23,7 @@ pub fn page(run: &Run, results: &Results, timeline: &Timeline<'_>) -> String {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (title) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 header class=(format!("verdict code-{}", results.exit_code())) {
@@ -63,7 +63,7 @@ fn explanation(results: &Results) -> String {
     }
 }
 
-fn what_was_run(results: &Results) -> Markup {
+fn what_was_run(results: &Results) -> Html {
     let plan = &results.plan;
     let total = results.total();
     html! {
@@ -81,7 +81,7 @@ fn what_was_run(results: &Results) -> Markup {
     }
 }
 
-fn checkers(verdicts: &[Verdict]) -> Markup {
+fn checkers(verdicts: &[Verdict]) -> Html {
     html! {
         h2 { "Checkers" }
         div.scroll { table {
@@ -102,7 +102,7 @@ fn checkers(verdicts: &[Verdict]) -> Markup {
     }
 }
 
-fn findings(run: &Run, results: &Results, timeline: &Timeline<'_>) -> Markup {
+fn findings(run: &Run, results: &Results, timeline: &Timeline<'_>) -> Html {
     let any = results.verdicts.iter().any(|verdict| !verdict.findings.is_empty());
     html! {
         @if any { h2 { "Findings" } }
@@ -117,7 +117,7 @@ fn findings(run: &Run, results: &Results, timeline: &Timeline<'_>) -> Markup {
     }
 }
 
-fn one_finding(run: &Run, verdict: &Verdict, finding: &Finding, timeline: &Timeline<'_>) -> Markup {
+fn one_finding(run: &Run, verdict: &Verdict, finding: &Finding, timeline: &Timeline<'_>) -> Html {
     let shown = finding.operations.iter().take(CALLS);
     let operation = |index: &u64| {
         let at = run.operations.binary_search_by_key(index, |operation| operation.index).ok()?;
@@ -144,7 +144,7 @@ fn one_finding(run: &Run, verdict: &Verdict, finding: &Finding, timeline: &Timel
     }
 }
 
-fn faults(results: &Results) -> Markup {
+fn faults(results: &Results) -> Html {
     html! {
         h2 { "Faults" }
         @if results.faults.is_empty() { p { "None." } }
@@ -167,7 +167,7 @@ fn faults(results: &Results) -> Markup {
     }
 }
 
-fn calls(results: &Results) -> Markup {
+fn calls(results: &Results) -> Html {
     html! {
         h2 { "Calls" }
         div.scroll { table {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_testbed::latency::summary;
 
 use super::run::{End, Run, seconds};
@@ -27,7 +27,7 @@ struct Part {
 }
 
 /// Renders the table.
-pub(super) fn table(run: &Run) -> Markup {
+pub(super) fn table(run: &Run) -> Html {
     html! {
         div.scroll { table {
             thead { tr {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::results::Results;
 use super::run::{End, Run, seconds};
@@ -92,7 +92,7 @@ impl<'a> Timeline<'a> {
                 head {
                     meta charset="utf-8";
                     title { "Timeline" }
-                    style { (PreEscaped(STYLE)) }
+                    style { (Html::from_already_escaped_const(STYLE)) }
                 }
                 body {
                     h1 { "Timeline" }
@@ -109,7 +109,7 @@ impl<'a> Timeline<'a> {
         page.into_string()
     }
 
-    fn part(&self, part: &Part<'a>, linked: &mut BTreeSet<u64>) -> Markup {
+    fn part(&self, part: &Part<'a>, linked: &mut BTreeSet<u64>) -> Html {
         let lanes: BTreeMap<u32, f64> = part
             .operations
             .iter()
@@ -160,7 +160,7 @@ impl<'a> Timeline<'a> {
         y: f64,
         x: impl Fn(Nanos) -> f64,
         linked: &mut BTreeSet<u64>,
-    ) -> Markup {
+    ) -> Html {
         let (from, to) = (x(operation.began), x(self.run.client_end(operation)));
         // Several parts may show the same call, but only one can have the id for links.
         let id = linked.insert(operation.index).then(|| format!("op-{}", operation.index));

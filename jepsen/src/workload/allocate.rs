@@ -4,7 +4,7 @@
 //! An attachment always uses the same pool, which is also the name of its network, so that a checker can look at one
 //! pool at a time. There is no cool-down: a pool is exhausted if all its addresses have owners.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 

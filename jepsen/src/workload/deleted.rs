@@ -13,7 +13,7 @@ use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::requests;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use super::definition::{Setting, Workload};

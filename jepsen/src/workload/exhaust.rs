@@ -6,7 +6,7 @@
 //! first. A client uses a new container in each round, because the previous owner of a cooling address gets it back
 //! at once.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::attachment::{Attachment, Clock, State};

@@ -3,7 +3,7 @@
 //! The cool-down is short, and the lowest free address goes first: an address that does not wait for its name soon
 //! has another owner.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::attachment::Clock;

@@ -1,7 +1,7 @@
 //! Pools for racks, a node and a namespace, and a subnet for each node. Pods ask for all of them, also by inline ranges,
 //! while an operator moves nodes between racks and deletes idle subnets.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::attachment::Clock;

@@ -4,7 +4,7 @@
 //! Attachments are created and deleted all the time, so that an outdated answer is visible. There is no cool-down: the
 //! counter of cooling addresses is always zero.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use serde_json::{Value, json};
 use tonic::Code;

@@ -12,7 +12,7 @@ use quorate_proto::v1::controller_client::ControllerClient;
 use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_state::State;
 use quorate_state::types::NodeKey;
-use rand::Rng;
+use rand::RngExt;
 use tonic::{Code, Response};
 
 use super::Cluster;

@@ -15,14 +15,14 @@ use futures::channel::oneshot;
 use futures::future::{Either, select};
 use quorate_proto::backup::Reader;
 use quorate_proto::v1;
-use quorate_server::codec::batch::VERSION;
 use quorate_server::codec::record;
 use quorate_server::restore;
 use quorate_server::runtime::Runtime;
 use quorate_server::storage::{Disk, parse_record};
 use quorate_state::Record;
+use quorate_state::VERSION;
 use quorate_state::record::Allocation;
-use rand::Rng;
+use rand::RngExt;
 
 use super::enrolment::{NORTH, OMISSION_REFUSED};
 use super::operator::{GaveUp, timed};
@@ -69,7 +69,8 @@ pub enum Saved {
 
 impl Cluster {
     /// Waits for the time that a disaster names, and saves what it needs. `None` if that is nothing, or impossible then.
-    pub async fn save(&self, disaster: Option<Disaster>) -> Option<Saved> {
+    /// `at_start` are copies of the disks with old data, if the run began on such.
+    pub async fn save(&self, disaster: Option<Disaster>, at_start: Option<Saved>) -> Option<Saved> {
         match disaster? {
             Disaster::Initialized => None,
             Disaster::Restored { backup_ms } => {
@@ -82,6 +83,7 @@ impl Cluster {
                 self.record(RunEvent::StateSaved { began });
                 Some(Saved::Backup(Box::new(file)))
             }
+            Disaster::OldVolumes { .. } if at_start.is_some() => at_start,
             Disaster::OldVolumes { copy_ms } => {
                 world::sleep(Duration::from_millis(copy_ms)).await;
                 for _ in 0..TRIES {
@@ -176,7 +178,7 @@ impl Cluster {
         for (seat, copy) in self.0.seats.iter().zip(copies) {
             seat.disk.restore(copy);
         }
-        // Nodes can lose this file, and earlier releases have none. Then only their records show the loss, and only then can old
+        // Nodes can lose this file. Then only their records show the loss, and only then can old
         // volumes answer the ADD of a claim. A renamed node keeps it, since its older records show nothing.
         if self.plan().claims.is_some() || world::chance(50) {
             for node in self.nodes() {
@@ -288,8 +290,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The state may be from before an upgrade. The operator then upgrades first, as the manual says. Some nodes have reported
-    /// under the old rules by then.
+    /// The state may be from before an upgrade. The operator then upgrades again, when some nodes have reported.
     async fn upgrade_in_recovery(&self) -> Result<(), GaveUp> {
         for at in 0..TRIES {
             self.admit_waiting().await;

@@ -13,7 +13,7 @@ use quorate_server::api::access::Access;
 use quorate_server::api::{Call, Edge};
 use quorate_server::types::Moment;
 use quorate_state::{Done, Outcome};
-use rand::Rng;
+use rand::RngExt;
 
 use super::Cluster;
 use crate::event::RunEvent;

@@ -1,6 +1,5 @@
 //! The states of the replicas, read from their memory without a call.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use quorate_state::record::Origin;
@@ -61,17 +60,6 @@ impl Cluster {
         leader.machine.read(|state| {
             let mut users = state.duplicates(&unrecorded, |_| false).flat_map(|(_, users)| users);
             users.any(|user| user.attachment.node.name == node)
-        })
-    }
-
-    /// The addresses that a recovery below cluster version 4 has reserved, as the leader has them.
-    pub(crate) fn reserved_for_conflicts(&self) -> BTreeSet<IpAddr> {
-        let Some(leader) = self.leader().and_then(|seat| self.replica(seat)) else {
-            return BTreeSet::new();
-        };
-        leader.machine.read(|state| {
-            let reserved = state.reservations(None).filter(|it| it.spec.has_conflict());
-            reserved.map(|it| it.spec.first).collect()
         })
     }
 

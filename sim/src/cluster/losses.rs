@@ -11,7 +11,7 @@ use quorate_proto::sources::serial;
 use quorate_proto::v1;
 use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_server::codec::view;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
 use super::operator::{GaveUp, PAUSE, timed};

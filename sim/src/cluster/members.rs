@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_proto::v1::{AddMemberRequest, RemoveMemberRequest, UpgradeClusterRequest};
-use quorate_server::codec::batch;
 
 use super::{Cluster, Crash};
 use crate::runtime::world;
@@ -137,7 +136,7 @@ impl Cluster {
 
     /// Asks to use the features of the newer build. Returns the cluster's version, if all members support it.
     pub async fn raise_version(&self, asked: usize) -> Option<u32> {
-        let version = batch::VERSION;
+        let version = quorate_state::VERSION;
         let request = super::operator::timed(UpgradeClusterRequest { version }, PATIENCE);
         Some(self.admin(asked).upgrade_cluster(request).await.ok()?.into_inner().version)
     }

@@ -6,6 +6,7 @@
 //! - `takeover`, `upkeep`: the operator of a run with whereabouts; `racks`: that of a run with racks.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
 //! - `procedure`: the callers that replace a lost cluster; `losses`: a run that has nothing else; `healing`: one in which controllers do it.
+//! - `old_data`: the start of a run, also on the disks of an early release.
 //! - `misleading`: losses in which the first look misleads.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 //! - `authority`: signs the certificates of the agents that enrol.
@@ -45,6 +46,7 @@ mod holdings;
 pub(crate) mod losses;
 pub(crate) mod members;
 pub(crate) mod misleading;
+mod old_data;
 pub mod operator;
 pub(crate) mod procedure;
 pub(crate) mod racks;

@@ -72,17 +72,29 @@ impl Cluster {
     /// # Errors
     /// No attempt succeeded.
     pub async fn make_pools(&self) -> Result<(), GaveUp> {
+        for (spec, pool) in self.planned_pools() {
+            self.retry("create a pool", Action::CreatePool(pool), async |mut admin| {
+                let request = timed(v1::CreatePoolRequest { spec: Some(spec.clone()) }, PATIENCE);
+                Ok(admin.create_pool(request).await?.into_inner().header)
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// The pools of the plan, for the cluster and for the judges.
+    pub(super) fn planned_pools(&self) -> Vec<(v1::PoolSpec, Pool)> {
         let (v4, v6) = (self.plan().addresses, self.plan().addresses_v6);
         let of_v4 = |at: u32| IpAddr::V4((u32::from(Ipv4Addr::new(10, 7, 0, 0)) + at).into());
         let of_v6 = |at: u32| {
             let network = u128::from(Ipv6Addr::new(0xfd00, 7, 0, 0, 0, 0, 0, 0));
             IpAddr::V6((network + u128::from(at)).into())
         };
-        self.make_pool(POOLS[0], "10.7.0.0/16", (1..=v4).map(of_v4).collect()).await?;
-        if v6 > 0 {
-            self.make_pool(POOLS[1], "fd00:7::/64", (1..=v6).map(of_v6).collect()).await?;
-        }
-        Ok(())
+        let mut all = vec![self.pool(POOLS[0], "10.7.0.0/16", (1..=v4).map(of_v4).collect())];
+        all.extend(
+            (v6 > 0).then(|| self.pool(POOLS[1], "fd00:7::/64", (1..=v6).map(of_v6).collect())),
+        );
+        all
     }
 
     /// Names of the pools, in the order of the slots of an ADD.
@@ -90,12 +102,7 @@ impl Cluster {
         if self.plan().addresses_v6 > 0 { &POOLS } else { &POOLS[..1] }
     }
 
-    async fn make_pool(
-        &self,
-        name: &str,
-        cidr: &str,
-        addresses: BTreeSet<IpAddr>,
-    ) -> Result<(), GaveUp> {
+    fn pool(&self, name: &str, cidr: &str, addresses: BTreeSet<IpAddr>) -> (v1::PoolSpec, Pool) {
         let end = |end: Option<&IpAddr>| end.map(ToString::to_string).unwrap_or_default();
         let spec = v1::PoolSpec {
             name: name.to_owned(),
@@ -106,12 +113,7 @@ impl Cluster {
             ..v1::PoolSpec::default()
         };
         let cool_down_ms = self.plan().cool_down_ms;
-        let pool = Pool { name: name.to_owned(), addresses, cool_down_ms };
-        self.retry("create a pool", Action::CreatePool(pool), async |mut admin| {
-            let request = timed(v1::CreatePoolRequest { spec: Some(spec.clone()) }, PATIENCE);
-            Ok(admin.create_pool(request).await?.into_inner().header)
-        })
-        .await
+        (spec, Pool { name: name.to_owned(), addresses, cool_down_ms })
     }
 
     /// Retires a dead node.

@@ -11,7 +11,7 @@ use quorate_proto::sources;
 use quorate_proto::v1::recovery_client::RecoveryClient;
 use quorate_proto::v1::{self, BackupHead};
 use quorate_server::raft::transport::peers::Wire;
-use rand::Rng as _;
+use rand::RngExt as _;
 use tonic::{Status, Streaming};
 
 use super::operator::{GaveUp, timed};

@@ -7,7 +7,7 @@ use ipnet::{IpAdd, Ipv4Net};
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::labels_client::LabelsClient;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use tonic::{Code, Status};
 

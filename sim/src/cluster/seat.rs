@@ -90,12 +90,10 @@ impl Cluster {
         give("checkpoint-interval-ms", plan.checkpoint_ms.to_string());
         give("snapshot-after-entries", plan.snapshot_after.to_string());
         give("keep-entries", plan.keep_entries.to_string());
-        // A run with an upgrade begins at the cluster version of an earlier release.
+        // A run with an upgrade begins at the cluster version of the last release.
         let upgrades = plan.has(FaultKind::Upgrade);
         let is_older = upgrades && !self.0.seats[seat].state.lock().newer;
-        let behind =
-            i64::from(quorate_state::VERSION) - if plan.upgrades_from_third { 3 } else { 2 };
-        give("rehearse-upgrade", if is_older { -behind } else { 0 }.to_string());
+        give("rehearse-upgrade", if is_older { -1 } else { 0 }.to_string());
         // Environment variables of this process must not change the replicas.
         let command = Settings::command().mut_args(|argument| argument.env(None::<&'static str>));
         let settings = Settings::from_arg_matches(&command.get_matches_from(arguments));

@@ -14,8 +14,8 @@ use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::ipam_client::IpamClient;
-use quorate_server::codec::batch::VERSION;
 use quorate_shim::failure::ADDRESS_IN_USE;
+use quorate_state::LOWEST_VERSION;
 use serde_json::json;
 use tonic::Status;
 
@@ -151,7 +151,7 @@ impl SkippedNode {
         if has_backup && chance(30) {
             self.report().await;
         }
-        world::until(PAUSE, || cluster.leader_version() == Some(VERSION)).await;
+        world::until(PAUSE, || cluster.leader_version() >= Some(LOWEST_VERSION)).await;
         if !has_backup {
             cluster.skip(SILENT).await?;
             cluster.skip(LAST).await?;

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
-use quorate_state::Rule;
-use rand::Rng;
+use rand::RngExt;
 use tonic::{Request, Response, Status};
 
 use super::Cluster;
@@ -281,11 +280,9 @@ impl Cluster {
         self.record_step(if to_quorate { ONLY_TYPE } else { PUT_BACK });
     }
 
-    /// Waits for the cluster version that a takeover needs, and then for a status of each agent. Nothing can protect
+    /// Waits for a status of each agent. Nothing can protect
     /// a pod that only a node knows whose agent has never run.
     async fn wait_for_installation(&self) -> Option<()> {
-        let needed = Rule::WatchesForeign.since();
-        self.persist(async || self.leader_state().filter(|state| state.version >= needed)).await?;
         let (since, mut seen) = (world::now(), BTreeSet::new());
         while !self.nodes().iter().all(|node| node.is_dead() || seen.contains(&node.name())) {
             world::sleep(POLL).await;

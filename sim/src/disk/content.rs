@@ -1,6 +1,6 @@
 //! The bytes of a file, and the writes that are not durable yet.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::DiskCounters;

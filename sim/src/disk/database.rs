@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_server::storage::volume::{Batch, Change};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::DiskCounters;

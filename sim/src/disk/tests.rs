@@ -4,7 +4,7 @@ use quorate_server::storage::volume::{
     Batch, Database, DatabaseOptions, Durability, Mode, Purpose, Volume,
 };
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::SimDisk;
 

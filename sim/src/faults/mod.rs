@@ -126,7 +126,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// Kinds that a run has at most one of, and only at the newest cluster version.
+    /// Kinds that a run has at most one of.
     pub const OF_MACHINES: [FaultKind; 4] = [
         FaultKind::NodeRenamed,
         FaultKind::NodeReinstalled,

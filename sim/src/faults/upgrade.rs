@@ -1,4 +1,4 @@
-//! A rolling upgrade from the cluster version of an earlier release to that of this build, while other faults go on.
+//! A rolling upgrade from the cluster version of the last release to that of this build, while other faults go on.
 
 use std::time::Duration;
 

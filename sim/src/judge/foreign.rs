@@ -55,7 +55,7 @@ impl SharedRange {
 
     pub(super) fn leader_holds(&mut self, state: &LeaderState, cluster_began: Moment, at: Moment) {
         match state.range {
-            _ if !state.has_version_3() || self.is_returning => self.forget(),
+            _ if self.is_returning => self.forget(),
             RangeService::Returned => self.forget(),
             RangeService::Unserved => self.served = None,
             RangeService::Served => {

@@ -52,15 +52,7 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
                 _ => None,
             });
             let Some(first) = asked.next() else { continue };
-            // Before an upgrade in a recovery, one reported address can wait for another report while the other is back already. If
-            // the pod ends meanwhile, its agent does not report the first one again.
-            let may_wait = count < first
-                && history.was_below_version_4
-                && (history.survivors.contains_key(owner) || history.of_claims.contains_key(owner))
-                && history.recovered.is_none_or(|(index, at)| {
-                    observation.revision.index < index || !history.was_up(owner, at)
-                });
-            if first != count && !may_wait && asked.all(|slots| slots != count) {
+            if first != count && asked.all(|slots| slots != count) {
                 let message =
                     format!("{} asked for {first} addresses and owns {count}", name(owner));
                 let calls = observation.call.into_iter().collect();

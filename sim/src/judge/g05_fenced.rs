@@ -67,13 +67,12 @@ fn committed_ends(history: &RunHistory, owner: &Attachment) -> impl Iterator<Ite
             Action::Abort { stamp, .. } => (*stamp, false, true),
             _ => return None,
         };
-        // An undone ADD looks newer than the end, which leaves its address to the agent. Only a new epoch fences it, and not at
-        // cluster version 1.
+        // An undone ADD looks newer than the end, which leaves its address to the agent. Only a new epoch fences it.
         let undone = epoch_of_undone_add(history, owner, stamp);
         let releases_all = releases_all && undone.is_none();
         let end =
             CommittedEnd { call: call.id, ns: stamp.ns, revision: *revision, releases_all, aborts };
-        undone.is_none_or(|epoch| epoch < stamp.epoch && !history.was_at_version_1).then_some(end)
+        undone.is_none_or(|epoch| epoch < stamp.epoch).then_some(end)
     })
 }
 

@@ -55,7 +55,6 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
         .collect()
 }
 
-/// A state from before the upgrade is left out: it takes some launcher pods for duplicates.
 fn not_recovered(
     history: &RunHistory,
     listing: &Call,
@@ -63,7 +62,7 @@ fn not_recovered(
     at: Moment,
 ) -> Option<Finding> {
     let is_recovered = history.recovered.is_some_and(|(_, at)| at <= listing.began);
-    if !is_recovered || history.was_older || listing.action != (Action::List { node: None }) {
+    if !is_recovered || listing.action != (Action::List { node: None }) {
         return None;
     }
     let mut running = history.survivors.iter().filter(|(owner, _)| {

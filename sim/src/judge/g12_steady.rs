@@ -10,12 +10,9 @@ use crate::whereabouts;
 /// Finds launcher pods that come up with other addresses than their virtual machine has.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     let RunEvent::InterfaceUp { attachment, addresses } = &event.kind else { return Vec::new() };
-    // Below cluster version 3, only interfaces of the same name share their addresses.
-    let is_renamed =
-        || history.namesakes_of(attachment).iter().any(|other| other.ifname != attachment.ifname);
     // A handover can close the source's address, and whereabouts gives each launcher pod its own.
     let may_move = attachment.network == whereabouts::NETWORK;
-    if !history.asks_to_share(attachment) || may_move || (history.was_older && is_renamed()) {
+    if !history.asks_to_share(attachment) || may_move {
         return Vec::new();
     }
     // After a loss, a gone pod of the backup may own the source's address too. The target only keeps it then.

@@ -70,7 +70,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
 /// Had the window of a sandbox closed before that time?
 fn is_known(history: &RunHistory, sandbox: &Attachment, before: Moment) -> bool {
     let known = history.range.running.get(sandbox).and_then(|one| one.known);
-    history.has_version_3 && known.is_some_and(|at| at <= before)
+    known.is_some_and(|at| at <= before)
 }
 
 fn unknown(history: &RunHistory, began: Moment, listed: &BTreeSet<IpAddr>) -> Option<String> {

@@ -17,7 +17,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
             name(launcher)
         ),
     };
-    let all = history.guests.addresses().filter(|_| history.has_version_3);
+    let all = history.guests.addresses();
     match &event.kind {
         RunEvent::InterfaceUp { attachment, addresses } => {
             let calls = || history.adds_of(attachment).map(|call| call.id).collect();

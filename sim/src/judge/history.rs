@@ -7,6 +7,8 @@ mod returns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use quorate_state::LOWEST_VERSION;
+
 use super::foreign::SharedRange;
 use super::guests::Guests;
 use super::outage::Outage;
@@ -88,9 +90,6 @@ pub(super) struct RunHistory {
     /// Containers that were running when the previous cluster lost all disks, with their addresses. Their nodes
     /// report them to the new cluster.
     pub survivors: BTreeMap<Attachment, BTreeSet<IpAddr>>,
-    /// The addresses that launcher pods had got from the previous cluster, and that nobody had begun to release. A ledger has
-    /// them even if the pod has ended.
-    pub of_launchers: BTreeMap<Attachment, BTreeSet<IpAddr>>,
     /// The addresses that claims had got from the previous cluster. A node reports a claim until it has released it, also
     /// after its pod has ended.
     pub of_claims: BTreeMap<Attachment, BTreeSet<IpAddr>>,
@@ -134,14 +133,6 @@ pub(super) struct RunHistory {
     pub range: SharedRange,
     pub guests: Guests,
     outage: Option<Outage>,
-    /// The leader was last seen with a cluster version that has G13 and G14.
-    pub has_version_3: bool,
-    /// It was once seen with a lower one.
-    pub was_older: bool,
-    /// It was once seen below version 4, where a reported address can wait for another report, or become reserved.
-    pub was_below_version_4: bool,
-    /// It was once seen at version 1, where a new epoch does not fence the calls of a node's lost time.
-    pub was_at_version_1: bool,
     /// It was last seen in a recovery.
     is_recovering: bool,
     /// When it was last seen in one.
@@ -357,24 +348,17 @@ impl RunHistory {
     }
 
     fn leader_holds(&mut self, state: &LeaderState, at: Moment) {
-        // It has been replaced, or has not applied the entries of earlier terms yet.
-        if state.applied < self.newest.index || state.version == 0 {
+        // It has been replaced, or has not applied the entries of earlier terms and their raise yet.
+        if state.applied < self.newest.index || state.version < LOWEST_VERSION {
             return;
         }
         if std::mem::replace(&mut self.is_recovering, state.is_recovering) {
             self.recovered = (!state.is_recovering).then_some((state.applied, at));
         }
-        self.was_below_version_4 |= state.version < 4;
-        self.was_at_version_1 |= state.version == 1;
-        self.has_version_3 = state.has_version_3();
-        if !self.has_version_3 {
-            self.was_older = true;
-            self.guests.forget(|_| true);
-        }
         if state.is_recovering {
             self.last_recovering = at;
         }
-        self.outage.take_if(|_| !state.has_version_3() || state.range == RangeService::Returned);
+        self.outage.take_if(|_| state.range == RangeService::Returned);
         self.range.leader_holds(state, self.cluster_began, at);
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Inner, Net, Quality, Service};
 use crate::event::Moment;

@@ -11,7 +11,7 @@ use futures::future::{Either, select};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use quorate_server::raft::transport::peers::WireError;
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::{mpsc, oneshot};
 use tonic::body::Body;
 use tonic::{ConnectError, Status};

@@ -27,7 +27,7 @@ use quorate_shim::clock;
 use quorate_shim::host::Pending;
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Session};
-use rand::Rng;
+use rand::RngExt;
 use serde_json::json;
 use tokio::sync::{oneshot, watch};
 use tonic::Status;

@@ -71,7 +71,7 @@ struct State {
     loses_reports_until: Moment,
     /// The containers whose ledger records a fault has deleted.
     lost_records: BTreeSet<String>,
-    /// The containers whose ADD has skipped its probe, for lack of time or below cluster version 4.
+    /// The containers whose ADD has skipped its probe, for lack of time.
     unprobed: BTreeSet<String>,
     /// When the last run of the plugin reads the node file.
     plugin_starts: Moment,

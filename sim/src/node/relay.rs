@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_agent::relay;
 use quorate_shim::relay::wire::{MAX_BYTES, Socket};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::Node;
 use crate::runtime::world::{self, chance};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_client::{CallError, Effect, Reason, classify};
 use quorate_proto::reason::DOMAIN;
 use quorate_proto::v1;
-use rand::Rng;
+use rand::RngExt;
 use tonic::Status;
 use tonic_types::StatusExt;
 

@@ -2,7 +2,7 @@
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{Claims, Disaster, Fault, Plan, Racks, Whereabouts};
 use crate::faults::FaultKind;
@@ -49,7 +49,7 @@ impl Plan {
             skips_dead_nodes: false,
             retires_late: false,
             skips_running_node: false,
-            upgrades_from_third: false,
+            old_data: None,
             enrols: false,
             enrols_workers: false,
             splits_reports: false,
@@ -88,9 +88,7 @@ impl Plan {
 
     /// Lets the agents enrol, split their reports, and meet runtimes that fail.
     fn vary_agents(&mut self, rng: &mut SmallRng) {
-        // Enrolment needs cluster version 3.
-        self.enrols_workers =
-            rng.random_bool(0.2) && (self.upgrades_from_third || !self.has(FaultKind::Upgrade));
+        self.enrols_workers = rng.random_bool(0.2);
         self.splits_reports = rng.random_bool(0.3);
         // In a recovery, an agent would then report ended pods, and their conflicts would wait for an operator.
         self.runtimes_fail = self.disaster.is_none() && rng.random_bool(0.25);
@@ -103,7 +101,6 @@ impl Plan {
         let skips = self.skips_dead_nodes || self.skips_running_node;
         self.saves_settings = matches!(self.disaster, Some(Disaster::Restored { .. }))
             && !skips
-            && !self.has(FaultKind::Upgrade)
             && rng.random_bool(0.5);
         if rng.random_bool(0.04) {
             (self.losses, self.faults, self.disaster) = (rng.random_range(1..=3), Vec::new(), None);
@@ -115,10 +112,6 @@ impl Plan {
 
     /// Adds a fault of a machine, and the careless operator.
     fn add_mistakes(&mut self, rng: &mut SmallRng) {
-        // Below version 4, nothing protects from them.
-        if self.has(FaultKind::Upgrade) {
-            return;
-        }
         if let Some(kind) = FaultKind::OF_MACHINES.choose(rng).filter(|_| rng.random_bool(0.4)) {
             let fault = fault(rng, *kind, self.load_ms);
             // In a takeover, a copy can answer for its original.
@@ -188,12 +181,10 @@ impl Plan {
         }
     }
 
-    /// Adds the node without an agent, and often an upgrade that the backup lacks.
+    /// Adds the node without an agent, and sometimes an upgrade that the backup lacks.
     fn skip_running_node(&mut self, rng: &mut SmallRng, backup_ms: u64) {
         self.skips_running_node = true;
-        // These parts need the newest version in their backup.
-        let is_newest = self.racks.is_some() || self.changes_launchers || self.skips_dead_nodes;
-        if !is_newest && rng.random_bool(0.6) {
+        if rng.random_bool(0.3) {
             self.faults.retain(|fault| fault.kind != FaultKind::Upgrade);
             let upgrade = fault(rng, FaultKind::Upgrade, self.load_ms);
             self.faults.push(Fault { at_ms: upgrade.at_ms.max(backup_ms + 100), ..upgrade });
@@ -258,8 +249,7 @@ impl Plan {
         }
         if swaps_gateways {
             // Faults until the end of the drain would mostly keep the subnets from changing.
-            self.faults
-                .retain(|fault| fault.at_ms > drain_ms + 700 && fault.kind != FaultKind::Upgrade);
+            self.faults.retain(|fault| fault.at_ms > drain_ms + 700);
         }
         let loses_leader = self.disaster.is_some() && rng.random_bool(0.5);
         self.racks = Some(Racks {
@@ -276,7 +266,9 @@ impl Plan {
     /// A new feature draws last, so that the rest of each seed's plan stays as it is.
     fn add_features(&mut self, rng: &mut SmallRng) {
         self.add_parts(rng);
-        self.add_rules_of_version_4(rng);
+        self.add_bridges(rng);
+        self.old_data =
+            rng.random_bool(0.1).then(|| rng.random_range(1..quorate_state::LOWEST_VERSION));
         self.vary_agents(rng);
         self.add_mistakes(rng);
         self.add_procedure(rng);
@@ -289,11 +281,9 @@ impl Plan {
         self.interrupts_relays = !stops_agents && rng.random_bool(0.5);
     }
 
-    /// They need cluster version 4 from the start.
     fn add_changes_of_racks(&mut self, rng: &mut SmallRng) {
-        let is_newest = !self.has(FaultKind::Upgrade);
         if let Some(racks) = &mut self.racks {
-            racks.changes = is_newest && rng.random_bool(0.5);
+            racks.changes = rng.random_bool(0.5);
         }
         if self.changes_racks() && self.losses + self.healings == 0 {
             let at_ms = rng.random_range(50..self.load_ms);
@@ -301,11 +291,9 @@ impl Plan {
         }
     }
 
-    fn add_rules_of_version_4(&mut self, rng: &mut SmallRng) {
-        self.upgrades_from_third = rng.random_bool(0.5) && !self.skips_running_node;
-        let has = |kind| self.faults.iter().any(|fault| fault.kind == kind);
+    fn add_bridges(&mut self, rng: &mut SmallRng) {
         if let Some(racks) = &mut self.racks {
-            racks.has_bridges = !has(FaultKind::Upgrade) && rng.random_bool(0.5);
+            racks.has_bridges = rng.random_bool(0.5);
         }
     }
 

@@ -10,7 +10,7 @@ use futures::StreamExt;
 use futures::channel::{mpsc, oneshot};
 use futures::future::join_all;
 use quorate_proto::v1;
-use rand::Rng;
+use rand::RngExt;
 
 use super::networks::{Network, Pod};
 use super::{NETWORK, blue};

@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 
 use crate::cluster::racks::{GROUP, MEMBERS, OVER_RACKS};
 use crate::event::Identity;
-use crate::faults::FaultKind;
 use crate::node::Node;
 use crate::node::plugin::CniCall;
 use crate::whereabouts;
@@ -82,14 +81,12 @@ impl Pod {
     }
 }
 
-/// The range of whereabouts. It has the router in it, unless the run begins at a cluster version that ignores routers.
+/// The range of whereabouts. It has the router in it.
 pub(super) fn blue_range(node: &Node) -> Value {
-    let is_older = node.cluster().plan().has(FaultKind::Upgrade);
     json!({
         "type": "whereabouts",
         "range": whereabouts::CIDR,
         "range_end": node.cluster().objects().addresses.last(),
-        "exclude": Vec::from_iter(is_older.then(|| format!("{}/32", whereabouts::ROUTER))),
         "routes": [{"dst": "192.0.2.0/24", "gw": whereabouts::ROUTER}],
     })
 }

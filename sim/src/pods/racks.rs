@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::{join, select};
 use quorate_proto::v1;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::kubelet;

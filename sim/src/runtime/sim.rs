@@ -9,9 +9,9 @@ use std::time::Duration;
 use openraft::{AsyncRuntime, Instant as _, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
 use quorate_server::runtime::{Runtime, Worker};
-use rand::Rng;
-use rand_next::SeedableRng;
-use rand_next::rngs::SmallRng;
+use rand::RngExt;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 use tokio::sync::oneshot;
 
 use super::clock::LocalInstant;
@@ -85,7 +85,7 @@ impl AsyncRuntime for SimRuntime {
     }
 
     fn thread_rng() -> SmallRng {
-        SmallRng::seed_from_u64(world::rng(Rng::random))
+        SmallRng::seed_from_u64(world::rng(RngExt::random))
     }
 
     fn new(_threads: usize) -> SimRuntime {
@@ -117,7 +117,7 @@ impl Runtime for SimRuntime {
     }
 
     fn draw_bits() -> u128 {
-        world::rng(Rng::random)
+        world::rng(RngExt::random)
     }
 
     fn worker(_name: &str, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Worker> {

@@ -5,7 +5,7 @@ use std::hash::Hash;
 use std::task::Poll;
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::ProcessId;

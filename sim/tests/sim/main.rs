@@ -3,6 +3,7 @@
 mod determinism;
 mod dispute;
 mod fail_over;
+mod old_data;
 mod raft;
 mod regressions;
 
@@ -17,15 +18,19 @@ const SOON: Duration = Duration::from_secs(60);
 
 /// Starts three replicas with their pools, without faults and clock drift, and plays a test with them.
 fn play_with_three(plan: Plan, play: impl AsyncFnOnce(Cluster) -> Result<()> + 'static) {
+    play_on_empty_disks(plan, async |cluster| {
+        cluster.start_all();
+        cluster.initialize(true).await?;
+        cluster.make_pools().await?;
+        play(cluster).await
+    });
+}
+
+/// Plays a test with three replicas that have not been started yet.
+fn play_on_empty_disks(plan: Plan, play: impl AsyncFnOnce(Cluster) -> Result<()> + 'static) {
     let plan = Plan { replicas: 3, drift_ppm: vec![0; 3], faults: vec![], ..plan };
     let cluster = Cluster::new(&plan, EventLog::default());
-    let playing = cluster.clone();
-    let ran = runtime::run(plan.seed, RunLimits::default(), async move {
-        playing.start_all();
-        playing.initialize(true).await?;
-        playing.make_pools().await?;
-        play(playing).await
-    });
+    let ran = runtime::run(plan.seed, RunLimits::default(), play(cluster.clone()));
     cluster.dissolve();
     let result = ran.result.map_err(anyhow::Error::from).flatten();
     assert!(result.is_ok(), "{result:?}");

@@ -1,6 +1,6 @@
 //! Which links a fault affects.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use strum::VariantArray;

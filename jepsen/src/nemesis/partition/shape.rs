@@ -1,6 +1,6 @@
 //! The links that a partition cuts.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 

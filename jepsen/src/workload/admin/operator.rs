@@ -1,6 +1,6 @@
 //! Changes the pools of one network, and reserves ranges in it.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::names::{MAX_HOST, address, name, pod};

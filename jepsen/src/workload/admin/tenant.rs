@@ -1,6 +1,6 @@
 //! A node that allocates. It is not notified of changed pools, but learns about them from refusals.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow};
 use quorate_testbed::allocated;
 use quorate_testbed::dranet::{ClaimedDevice, GET, RELEASE};
-use rand::Rng;
+use rand::RngExt;
 
 use super::ctl::ctl;
 use super::networks::{NAMESPACE, Network, VIOLET};

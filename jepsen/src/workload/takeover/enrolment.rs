@@ -10,7 +10,7 @@ use quorate_testbed::applicant::{Applicant, new_key};
 use quorate_testbed::certificates::Issued;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::kubernetes::tokens::TokenSigner;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::timeout;
 
 use super::ctl::operate;

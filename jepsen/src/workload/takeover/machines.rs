@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use quorate_testbed::kubernetes::whereabouts::INTERFACE;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::json;
 
 use super::kubelet::Del;

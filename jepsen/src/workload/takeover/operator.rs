@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow};
 use quorate_testbed::kubernetes::api::Kind;
 use quorate_testbed::plugin::CLUSTER;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::json;
 
 use super::ctl::{Ended, ctl, operate};

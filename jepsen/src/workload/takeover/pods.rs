@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use rand::Rng;
+use rand::RngExt;
 
 use super::kubelet::{Del, Running};
 use super::networks::{BLUE, GREEN, Network};

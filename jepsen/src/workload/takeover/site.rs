@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use quorate_testbed::kubernetes::api::{Api, Kind};
 use quorate_testbed::kubernetes::kubectl::Kubectl;
 use quorate_testbed::kubernetes::whereabouts::Dropped;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::future::{Either, join, join4, select};
 use quorate_ctl_recovery::Backup as _;
 use quorate_proto::v1::DiskContent;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
 use super::losses::{AWAY, retry};

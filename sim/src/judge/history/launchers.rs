@@ -13,9 +13,7 @@ impl RunHistory {
         addresses: &BTreeSet<IpAddr>,
         at: Moment,
     ) {
-        if let Some(Identity::Vm(vm)) = self.identities.get(pod)
-            && self.has_version_3
-        {
+        if let Some(Identity::Vm(vm)) = self.identities.get(pod) {
             let began = self.adds_of(pod).map(|call| call.began).min().unwrap_or_default();
             let kept = (!self.is_whole_since(began))
                 .then(|| self.kept.get(pod).cloned().unwrap_or_default());
@@ -43,7 +41,6 @@ impl RunHistory {
         if self.nameless.contains(attachment)
             && let Some(vm) = self.vm_of(attachment)
             && self.up.contains_key(attachment)
-            && self.has_version_3
         {
             self.guests.launcher_starts((&vm, attachment), addresses, (at, at), None);
         }
@@ -51,7 +48,7 @@ impl RunHistory {
 
     /// Notes the launcher pods with addresses from whereabouts that a listing had to show.
     pub(super) fn find_launchers(&mut self, began: Moment, of_guests: &BTreeSet<IpAddr>) {
-        if !self.has_version_3 || !self.is_whole_since(began) {
+        if !self.is_whole_since(began) {
             return;
         }
         for (pod, sandbox) in &self.range.running {

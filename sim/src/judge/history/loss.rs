@@ -73,9 +73,6 @@ impl RunHistory {
             range: self.range.clone(),
             guests: self.guests.clone(),
             outage: self.outage.take(),
-            was_older: self.was_older,
-            was_below_version_4: self.was_below_version_4,
-            was_at_version_1: self.was_at_version_1,
             kept: self.kept.clone(),
             replugged: self.replugged.clone(),
             nameless: self.nameless.clone(),
@@ -88,9 +85,6 @@ impl RunHistory {
             up: self.up.clone(),
             survivors: self.up.iter().map(|(who, (_, has))| (who.clone(), has.clone())).collect(),
             of_claims: self.addresses_of_all(Attachment::is_claim),
-            of_launchers: self.addresses_of_all(|pod| {
-                self.vm_of(pod).is_some() && !self.releases.contains_key(pod)
-            }),
             users: self.users.clone(),
             were_up: self.were_up.clone(),
             pools: self.pools.clone(),

@@ -71,9 +71,9 @@ fn a_name_that_returns_gets_its_address() {
 #[test]
 fn the_address_of_a_guest_is_safe_until_its_last_launcher_pod_ends() {
     let (vm, db) = (Identity::Vm("web".into()), Identity::Service("db-0".into()));
-    let after_a_migration = |version, is_stopped, next: &Identity| {
+    let after_a_migration = |is_stopped, next: &Identity| {
         let mut run = ScriptedRun::new();
-        run.leader_holds(version, RangeService::Unserved, false);
+        run.leader_holds(RangeService::Unserved, false);
         start_in(&mut run, ("a", &vm), false, 101, 3);
         start_in(&mut run, ("b", &vm), false, 102, 4);
         run.down(&container("a"));
@@ -85,10 +85,9 @@ fn the_address_of_a_guest_is_safe_until_its_last_launcher_pod_ends() {
         start_in(&mut run, ("c", next), false, 101, 6);
         run
     };
-    after_a_migration(3, false, &db).breaks("G14", "has had");
-    after_a_migration(3, false, &vm).is_fine();
-    after_a_migration(3, true, &db).is_fine();
-    after_a_migration(2, false, &db).is_fine();
+    after_a_migration(false, &db).breaks("G14", "has had");
+    after_a_migration(false, &vm).is_fine();
+    after_a_migration(true, &db).is_fine();
 }
 
 #[test]
@@ -96,7 +95,7 @@ fn a_backup_can_take_a_spare_address_for_another_machine_but_not_that_of_a_guest
     let (web, other) = (Identity::Vm("web".into()), Identity::Vm("other".into()));
     let loses_101 = |is_replugged, [guest, spare]: [u8; 2]| {
         let mut run = ScriptedRun::new();
-        run.leader_holds(3, RangeService::Unserved, false);
+        run.leader_holds(RangeService::Unserved, false);
         start_in(&mut run, ("a", &other), false, 101, 3);
         run.down(&container("a"));
         start_in(&mut run, (if is_replugged { "a" } else { "b" }, &other), false, 110, 5);
@@ -106,7 +105,7 @@ fn a_backup_can_take_a_spare_address_for_another_machine_but_not_that_of_a_guest
         run.down(&container("c"));
         run.down(&container("d"));
         run.record(RunEvent::AllDisksLost);
-        run.leader_holds(3, RangeService::Unserved, false);
+        run.leader_holds(RangeService::Unserved, false);
         run.up(&container("f"), &[101]);
         run.findings().iter().any(|one| one.guarantee == "G14")
     };
@@ -120,7 +119,7 @@ fn a_claim_without_a_pod_can_take_a_spare_address_only_if_the_saved_state_has_it
     let (web, claim) = (Identity::Vm("web".into()), container("claim-a"));
     let is_protected = |saved_after: usize| {
         let mut run = ScriptedRun::new();
-        run.leader_holds(3, RangeService::Unserved, false);
+        run.leader_holds(RangeService::Unserved, false);
         for step in 0..3 {
             match step {
                 1 => run.add(&claim, 1, 101, 3, true),
@@ -136,7 +135,7 @@ fn a_claim_without_a_pod_can_take_a_spare_address_only_if_the_saved_state_has_it
         start_in(&mut run, ("e", &web), false, 103, 8);
         run.down(&container("d"));
         run.record(RunEvent::AllDisksLost);
-        run.leader_holds(3, RangeService::Unserved, false);
+        run.leader_holds(RangeService::Unserved, false);
         run.up(&container("f"), &[101]);
         run.findings().iter().any(|one| one.guarantee == "G14")
     };
@@ -154,7 +153,7 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
     };
     let migrate = |at_first: &[u8], is_target_found, is_returned, at_last: &[u8]| {
         let mut run = ScriptedRun::new();
-        run.leader_holds(3, RangeService::Served, false);
+        run.leader_holds(RangeService::Served, false);
         run.foreign_up("a", 1, Some("web"));
         look(&mut run, at_first);
         run.foreign_up("b", 2, Some("web"));
@@ -163,7 +162,7 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
         }
         run.down(&container("a"));
         if is_returned {
-            run.leader_holds(3, RangeService::Returned, false);
+            run.leader_holds(RangeService::Returned, false);
         }
         look(&mut run, at_last);
         run
@@ -178,7 +177,7 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
     // The same for a launcher pod of another machine that never came up, unless the guest was known by then.
     let is_reported = |is_known| {
         let mut run = ScriptedRun::new();
-        run.leader_holds(3, RangeService::Served, false);
+        run.leader_holds(RangeService::Served, false);
         run.foreign_up("a", 1, Some("web"));
         if is_known {
             look(&mut run, &[1]);
@@ -207,7 +206,7 @@ fn a_recovery_keeps_the_address_of_a_guest_that_has_migrated_in_the_outage() {
     };
     let migrate = |in_backup: &[u8], then: &dyn Fn(&mut ScriptedRun), shown: &[u8]| {
         let mut run = ScriptedRun::new();
-        run.leader_holds(3, RangeService::Served, false);
+        run.leader_holds(RangeService::Served, false);
         run.foreign_up("a", 1, Some("web"));
         run.record(RunEvent::RoundEnded { node: "n".to_owned(), began: run.now });
         look(&mut run, &[1]);
@@ -218,8 +217,8 @@ fn a_recovery_keeps_the_address_of_a_guest_that_has_migrated_in_the_outage() {
         run.down(&container("a"));
         then(&mut run);
         run.record(RunEvent::AllDisksLost);
-        run.leader_holds(3, RangeService::Served, true);
-        run.leader_holds(3, RangeService::Served, false);
+        run.leader_holds(RangeService::Served, true);
+        run.leader_holds(RangeService::Served, false);
         look(&mut run, shown);
         run
     };

@@ -121,10 +121,10 @@ impl ScriptedRun {
         self.record(RunEvent::ReplicaHolds(ReplicaState { replica, applied, digest, rows }));
     }
 
-    fn leader_holds(&mut self, version: u32, range: RangeService, is_recovering: bool) {
+    fn leader_holds(&mut self, range: RangeService, is_recovering: bool) {
         self.record(RunEvent::LeaderHolds(LeaderState {
             applied: 2,
-            version,
+            version: quorate_state::VERSION,
             is_recovering,
             range,
         }));
@@ -237,7 +237,7 @@ fn an_address_that_is_released_and_used_again_is_fine() {
     run.down(&b);
     run.del(&b, 9, &[1], 7);
     run.settle();
-    run.record(RunEvent::Refilled { wanted: 50, given: 50, reserved: [].into() });
+    run.record(RunEvent::Refilled { wanted: 50, given: 50 });
     run.replica_holds(&[], 7, 8);
     run.is_fine();
 }

@@ -224,8 +224,8 @@ fn a_running_container_owns_its_address_after_a_recovery() {
         let mut run = ScriptedRun::new();
         run.add_and_up(&survivor, 1, 10, 3);
         run.record(RunEvent::AllDisksLost);
-        run.leader_holds(3, RangeService::Unserved, true);
-        run.leader_holds(3, RangeService::Unserved, false);
+        run.leader_holds(RangeService::Unserved, true);
+        run.leader_holds(RangeService::Unserved, false);
         run.list(rows, 4);
         run
     };

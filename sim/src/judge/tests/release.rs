@@ -91,52 +91,8 @@ fn g6_only_addresses_of_a_dead_node_wait_for_an_operator() {
 fn g6_every_address_is_available_once_all_containers_are_gone() {
     let mut run = ScriptedRun::new();
     run.settle();
-    run.record(RunEvent::Refilled { wanted: 6, given: 5, reserved: [].into() });
+    run.record(RunEvent::Refilled { wanted: 6, given: 5 });
     run.breaks("G6", "only 5 of 6 addresses are available");
-}
-
-#[test]
-fn g6_only_a_recovery_below_version_4_may_reserve_an_address_of_two_guests() {
-    let run = |version: u32, second_vm: &str, reserved: u8| {
-        let mut run = ScriptedRun::new();
-        for (pod, vm) in [("a", "first"), ("b", second_vm)] {
-            run.foreign_up(pod, 4, Some(vm));
-            run.down(&container(pod));
-        }
-        run.leader_holds(version, RangeService::Served, true);
-        run.leader_holds(4, RangeService::Served, false);
-        run.settle();
-        run.record(RunEvent::Refilled { wanted: 6, given: 5, reserved: [ip(reserved)].into() });
-        run.replica_holds(&[], 2, 7);
-        run
-    };
-    run(3, "second", 4).is_fine();
-    run(4, "second", 4).breaks("G6", "only 5 of 6");
-    run(3, "first", 4).breaks("G6", "only 5 of 6");
-    run(3, "second", 5).breaks("G6", "only 5 of 6");
-}
-
-#[test]
-fn g6_only_a_recovery_below_version_4_may_reserve_an_address_of_an_ended_claim() {
-    let run = |version: u32, first: &str, second_gets: u8| {
-        let (first, second) = (container(first), container("b"));
-        let mut run = ScriptedRun::new();
-        run.add(&first, 1, 4, 3, true);
-        run.del(&first, 2, &[4], 4);
-        run.add_and_up(&second, 3, second_gets, 5);
-        run.record(RunEvent::AllDisksLost);
-        run.leader_holds(version, RangeService::Unserved, true);
-        run.leader_holds(4, RangeService::Unserved, false);
-        run.down(&second);
-        run.settle();
-        run.record(RunEvent::Refilled { wanted: 6, given: 5, reserved: [ip(4)].into() });
-        run.replica_holds(&[], 2, 7);
-        run
-    };
-    run(3, "claim-a", 4).is_fine();
-    run(4, "claim-a", 4).breaks("G6", "only 5 of 6");
-    run(3, "a", 4).breaks("G6", "only 5 of 6");
-    run(3, "claim-a", 5).breaks("G6", "only 5 of 6");
 }
 
 #[test]

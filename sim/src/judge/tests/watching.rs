@@ -8,7 +8,7 @@ use crate::event::HandoverStep;
 /// whereabouts has given 10.7.0.1 to the container `w`, in a range that Quorate serves.
 fn with_a_foreign_pod() -> ScriptedRun {
     let mut run = ScriptedRun::new();
-    run.leader_holds(3, RangeService::Served, false);
+    run.leader_holds(RangeService::Served, false);
     run.foreign_up("w", 1, None);
     run
 }
@@ -77,15 +77,14 @@ fn a_takeover_has_no_window() {
 
 #[test]
 fn a_recovery_has_no_window_for_the_ranges_that_it_knows() {
-    let after = |mut run: ScriptedRun, version, range| {
+    let after = |mut run: ScriptedRun, range| {
         run.record(RunEvent::AllDisksLost);
-        run.leader_holds(version, range, true);
+        run.leader_holds(range, true);
         with_a_duplicate(run)
     };
-    after(disturbed(), 3, RangeService::Unserved).is_fine();
-    after(known(), 2, RangeService::Served).is_fine();
-    after(disturbed(), 3, RangeService::Served).breaks("G13", "has from whereabouts");
-    after(known(), 3, RangeService::Unserved).breaks("G13", "has from whereabouts");
+    after(disturbed(), RangeService::Unserved).is_fine();
+    after(disturbed(), RangeService::Served).breaks("G13", "has from whereabouts");
+    after(known(), RangeService::Unserved).breaks("G13", "has from whereabouts");
 }
 
 #[test]
