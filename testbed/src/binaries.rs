@@ -8,52 +8,11 @@ use anyhow::{Context, Result, bail};
 /// This variable names the folder of the binaries, if they are not beside the running program.
 pub const FOLDER_VARIABLE: &str = "QUORATE_BIN_DIR";
 
-/// This variable names the folder with the binaries of all releases, as `scripts/released.sh` prints it.
+/// This variable names the folder with the binaries of the last release, as `scripts/released.sh` prints it.
 pub const RELEASED_VARIABLE: &str = "QUORATE_RELEASED";
 
-/// A release that this build must stay compatible with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Release {
-    /// 0.1.0
-    V0_1,
-    /// 0.2.0
-    V0_2,
-    /// 0.3.0
-    V0_3,
-}
-
-impl Release {
-    /// All releases, oldest first.
-    pub const ALL: [Release; 3] = [Release::V0_1, Release::V0_2, Release::V0_3];
-
-    /// The highest cluster version that it supports.
-    pub fn cluster_version(self) -> u32 {
-        match self {
-            Release::V0_1 => 1,
-            Release::V0_2 => 2,
-            Release::V0_3 => 3,
-        }
-    }
-
-    /// Its binaries. A test that needs them is marked with `#[ignore]`, and `make test` runs it if they are there.
-    ///
-    /// # Errors
-    /// They are not in [`RELEASED_VARIABLE`].
-    pub fn binaries(self) -> Result<Binaries> {
-        let commit = match self {
-            Release::V0_1 => "3dfa2c0",
-            Release::V0_2 => "879ec7f",
-            Release::V0_3 => "e03c63c",
-        };
-        let advice = || {
-            format!(
-                "this test needs the released binaries: run `export {RELEASED_VARIABLE}=$(scripts/released.sh)`"
-            )
-        };
-        let folder = std::env::var_os(RELEASED_VARIABLE).with_context(advice)?;
-        Binaries::in_folder(&Path::new(&folder).join(commit)).with_context(advice)
-    }
-}
+/// The commit of the last release, which is the only one whose programs must work beside this build.
+const RELEASED_COMMIT: &str = "d6c5611";
 
 /// The binaries in a folder, which are known to exist.
 #[derive(Clone, Debug)]
@@ -76,6 +35,21 @@ impl Binaries {
             Some(folder) => Binaries::in_folder(Path::new(&folder)),
             None => Binaries::in_folder(&profile_folder(&std::env::current_exe()?)?),
         }
+    }
+
+    /// The binaries of the last release. A test that needs them is marked with `#[ignore]`, and `make test` runs it if they
+    /// are there.
+    ///
+    /// # Errors
+    /// They are not in [`RELEASED_VARIABLE`].
+    pub fn released() -> Result<Binaries> {
+        let advice = || {
+            format!(
+                "this test needs the released binaries: run `export {RELEASED_VARIABLE}=$(scripts/released.sh)`"
+            )
+        };
+        let folder = std::env::var_os(RELEASED_VARIABLE).with_context(advice)?;
+        Binaries::in_folder(&Path::new(&folder).join(RELEASED_COMMIT)).with_context(advice)
     }
 
     /// The binaries in that folder.

@@ -68,8 +68,10 @@ impl Drop for Checker {
 
 async fn check(client: &Client, node: &v1::Node) -> Result<()> {
     let seen = client.list_handovers(v1::ListHandoversRequest::default(), PATIENCE).await?;
-    let handovers_checked = seen.header.context("no header")?.revision;
-    let status = Some(v1::AgentStatus { handovers_checked, ..Default::default() });
+    let v1::Header { revision: handovers_checked, incarnation: checked_incarnation, .. } =
+        seen.header.context("no header")?;
+    let status =
+        Some(v1::AgentStatus { handovers_checked, checked_incarnation, ..Default::default() });
     let request =
         v1::PublishStatusRequest { node: Some(node.clone()), status, ..Default::default() };
     client.publish_status(request, PATIENCE).await?;

@@ -15,7 +15,7 @@ use anyhow::{Context, Result};
 use quorate_client::{Client, Endpoint, Options};
 use quorate_proto::v1::{InitClusterRequest, InitMember};
 
-use crate::binaries::{Binaries, Release};
+use crate::binaries::Binaries;
 use crate::process::tail;
 pub use crate::wait::PATIENCE;
 
@@ -121,13 +121,13 @@ impl Cluster {
         Cluster::start(Config { replicas: 1, ..Config::default() }).await
     }
 
-    /// Starts the replicas of a release. All other programs, and replicas that restart, are those of this build.
+    /// Starts the replicas of the last release. All other programs, and replicas that restart, are those of this build.
     ///
     /// # Errors
     /// As [`Cluster::start`].
-    pub async fn of_release(release: Release, config: Config) -> Result<Cluster> {
+    pub async fn of_release(config: Config) -> Result<Cluster> {
         let mut cluster =
-            Cluster::start(Config { binaries: Some(release.binaries()?), ..config }).await?;
+            Cluster::start(Config { binaries: Some(Binaries::released()?), ..config }).await?;
         cluster.use_binaries(&Binaries::find()?);
         Ok(cluster)
     }

@@ -48,10 +48,7 @@ impl Console {
     /// # Errors
     /// There is no answer.
     pub async fn get(&self, screen: &str) -> Result<(u16, String)> {
-        let request =
-            format!("GET {}{screen} HTTP/1.1\r\nHost: {}\r\n\r\n", self.root, self.address);
-        http::exchange(&self.address, &request, PATIENCE)
-            .await
-            .map(|(code, _head, body)| (code, body))
+        let path = format!("{}{screen}", self.root);
+        http::send(http::request("GET", &self.address, &path)?.timeout(PATIENCE)).await
     }
 }

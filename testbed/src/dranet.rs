@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
-
-use crate::http;
 
 /// DRANET's time limit for a call.
 pub const PATIENCE: Duration = Duration::from_secs(10);
@@ -86,10 +84,13 @@ impl SentCall {
     ///
     /// # Errors
     /// There is no answer within [`PATIENCE`].
-    pub async fn answer(self) -> Result<(u16, String)> {
-        let answer =
-            timeout(PATIENCE, http::read_response(self.0)).await.context("no answer in time")?;
-        answer.map(|(code, _head, body)| (code, body))
+    pub async fn answer(mut self) -> Result<(u16, String)> {
+        let mut answer = String::new();
+        timeout(PATIENCE, self.0.read_to_string(&mut answer))
+            .await
+            .context("no answer in time")??;
+        let (head, body) = answer.split_once("\r\n\r\n").context("the headers do not end")?;
+        Ok((head.split(' ').nth(1).context("no status code")?.parse()?, body.to_owned()))
     }
 }
 
@@ -101,12 +102,12 @@ impl Dranet {
     pub async fn send(&self, call: &str, body: &str) -> Result<SentCall> {
         let length = body.len();
         self.send_raw(&format!(
-            "{call} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{body}"
+            "{call} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
         ))
         .await
     }
 
-    /// Sends a request as it is written.
+    /// Sends a request as it is written. It must ask the agent to close the connection.
     ///
     /// # Errors
     /// The socket does not take it.

@@ -67,7 +67,7 @@ fn work() -> Result<()> {
     let first = Command::Initialize {
         cluster_id: id(),
         incarnation: id(),
-        version: batch::VERSION,
+        version: quorate_state::VERSION,
         recovering: false,
     };
     state.apply(&first, At::default()).0?;
@@ -100,7 +100,7 @@ fn apply(state: &mut State, command: &Command, at: At) -> (Outcome, Changes) {
 fn log_entry(message: Message, at: At) -> Result<Command> {
     let commands = vec![storage::Command { command: Some(message), ..Default::default() }];
     let entry = batch::encode(at.clock, at.wall_ms, commands);
-    batch::decode(&entry, batch::VERSION)?.commands.pop().context("the entry is empty")
+    batch::decode(&entry, quorate_state::VERSION)?.commands.pop().context("the entry is empty")
 }
 
 /// Encodes the answer, the events and the records.

@@ -17,7 +17,7 @@
 //! ```
 //!
 //! [`refusal`] makes the errors of the real service, and a script that sleeps answers late. The service `Backups` is not
-//! served, as in release 0.2.0.
+//! served.
 
 use std::any::Any;
 use std::net::{SocketAddr, TcpListener};
@@ -27,6 +27,8 @@ use std::thread::JoinHandle;
 
 use quorate_proto::reason::{DOMAIN, Reason};
 use quorate_proto::v1::certificates_server::CertificatesServer;
+use quorate_proto::v1::labels_server::LabelsServer;
+use quorate_proto::v1::streams_server::StreamsServer;
 use quorate_proto::v1::{self, admin_server::AdminServer, ipam_server::IpamServer};
 use tokio::sync::oneshot;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -35,6 +37,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 mod call;
+mod streams;
 
 pub use call::Call;
 
@@ -141,6 +144,8 @@ fn serve(listener: TcpListener, service: Service, stopped: oneshot::Receiver<()>
         let serving = tonic::transport::Server::builder()
             .add_service(IpamServer::new(service.clone()))
             .add_service(CertificatesServer::new(service.clone()))
+            .add_service(StreamsServer::new(service.clone()))
+            .add_service(LabelsServer::new(service.clone()))
             .add_service(AdminServer::new(service))
             .serve_with_incoming(TcpListenerStream::new(listener));
         tokio::select! {

@@ -115,13 +115,9 @@ impl ApiServer {
     pub async fn send(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
         let kind = if method == "PATCH" { "merge-patch+json" } else { "json" };
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        // With version 1.0, no answer comes in chunks.
-        let request = format!(
-            "{method} {path} HTTP/1.0\r\nHost: {}\r\nContent-Type: application/{kind}\r\nContent-Length: {}\r\n\r\n{body}",
-            self.proxy,
-            body.len()
-        );
-        let (code, _head, answer) = http::exchange(&self.proxy, &request, PATIENCE).await?;
+        let request = http::request(method, &self.proxy, path)?;
+        let request = request.header("Content-Type", format!("application/{kind}")).body(body);
+        let (code, answer) = http::send(request.timeout(PATIENCE)).await?;
         ensure!(code < 300, "{method} {path}: {code} {answer}");
         Ok(serde_json::from_str(&answer).unwrap_or_default())
     }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use futures::future::join_all;
 use quorate_client::{Client, Effect, Options, Reason};
-use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::{http, requests};
 
@@ -67,10 +66,10 @@ async fn calls_in_streams_are_answered_and_counted_like_others() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
-async fn calls_go_alone_to_a_leader_or_a_follower_of_the_last_release() -> Result<()> {
+async fn streams_work_with_a_leader_or_a_follower_of_the_last_release() -> Result<()> {
     for is_follower_new in [false, true] {
         let config = Config { tls: true, ..Config::default() };
-        let mut cluster = Cluster::of_release(Release::V0_3, config).await?;
+        let mut cluster = Cluster::of_release(config).await?;
         let follower = (cluster.leader().await? + 1) % cluster.size();
         if is_follower_new {
             cluster.restart_gracefully(follower).await?;

@@ -1,10 +1,10 @@
-//! Rolling upgrades from 0.3.0 with certificates. One node has the released agent and plugin, and one has today's.
+//! Rolling upgrades from the last release with certificates. One node has the released agent and plugin, and one has today's.
 
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use quorate_testbed::allocated;
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::Call;
 use quorate_testbed::wait::{until, until_true};
@@ -20,7 +20,7 @@ struct Site {
 
 impl Site {
     async fn start() -> Result<Site> {
-        let old = Release::V0_3.binaries()?;
+        let old = Binaries::released()?;
         let config = Config::with_arguments("--node-certificate-s=20");
         let mut cluster =
             Cluster::start(Config { tls: true, binaries: Some(old.clone()), ..config }).await?;
@@ -77,7 +77,7 @@ impl Site {
 #[ignore = "needs the released binaries"]
 async fn enrolled_nodes_work_through_an_upgrade_and_a_rollback() -> Result<()> {
     let mut site = Site::start().await?;
-    for build in [Binaries::find()?, Release::V0_3.binaries()?, Binaries::find()?] {
+    for build in [Binaries::find()?, Binaries::released()?, Binaries::find()?] {
         for i in 0..3 {
             site.replace(i, &build).await?;
             site.start_pods()?;

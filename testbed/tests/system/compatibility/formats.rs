@@ -9,10 +9,14 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use quorate_proto::v1;
+use quorate_state::LOWEST_VERSION;
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{Call, Plugin};
 use quorate_testbed::process::output_of;
+use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 use serde_json::{Value, json};
 
@@ -21,12 +25,13 @@ const LISTS: [(&str, &str); 7] = [
     ("addresses", "address list"),
     ("pools", "pool list"),
     ("reservations", "reservation list"),
-    ("resting", "address list --resting"),
+    ("resting", "address list --cooling"),
     ("history", "history"),
     ("audit", "audit"),
     ("subnets", "pool subnets"),
 ];
 
+#[derive(Clone, Copy)]
 struct Format {
     name: &'static str,
     archive: &'static [u8],
@@ -102,13 +107,18 @@ impl Sample {
 
     /// Starts a cluster on the data folders of the three replicas.
     async fn cluster(&self) -> Result<Cluster> {
+        let cluster = self.start(Binaries::find()?).await?;
+        cluster.ready().await?;
+        Ok(cluster)
+    }
+
+    /// The same with these binaries, and without waiting for a leader.
+    async fn start(&self, binaries: Binaries) -> Result<Cluster> {
         let mut locations = Location::on_loopback(3, self.folder.path())?;
         for (i, location) in locations.iter_mut().enumerate() {
             location.data = self.path(&format!("replica-{i}"));
         }
-        let cluster = Cluster::start(Config { locations, ..config() }).await?;
-        cluster.ready().await?;
-        Ok(cluster)
+        Cluster::start(Config { locations, binaries: Some(binaries), ..config() }).await
     }
 
     /// Starts one replica from a backup.
@@ -294,6 +304,7 @@ async fn backups_of_the_releases_can_be_restored_and_upgraded() -> Result<()> {
             }
         }
         let mut cluster = sample.restored("quorate.backup").await?;
+        ensure!(cluster.status(0).await?.cluster_version == LOWEST_VERSION, "it was not raised");
         sample.is_in(&cluster, &then).await?;
         upgrade(&mut cluster).await?;
         sample.is_in(&cluster, &then).await?;
@@ -306,9 +317,11 @@ async fn a_released_settings_backup_can_be_restored() -> Result<()> {
     let sample = Sample::unpack(FORMAT_4)?;
     let (cluster, then) = (sample.restored("quorate.settings.backup").await?, sample.printed()?);
     let mut pools = then["pools"].clone();
-    // The counts of a pool come back with the reports of the nodes.
+    // The pools of ranges, and all counts, come back with the reports of the nodes.
     let settings = ["name", "space", "cidr", "gateway", "disabled", "group", "priority"];
-    for pool in pools["pools"].as_array_mut().context("no pools")? {
+    let declared = pools["pools"].as_array_mut().context("no pools")?;
+    declared.retain(|pool| pool["inline"] != true);
+    for pool in declared {
         pool.as_object_mut().context("no pool")?.retain(|key, _| settings.contains(&key.as_str()));
     }
     for (then, line) in [(&pools, "pool list"), (&then["reservations"], "reservation list")] {
@@ -324,8 +337,110 @@ async fn the_log_of_killed_replicas_is_replayed_by_the_rules_of_its_time() -> Re
         let sample = Sample::unpack(format)?;
         let mut cluster = sample.cluster().await?;
         sample.is_in(&cluster, &sample.printed()?).await?;
+        ensure!(list(&cluster, "cluster version")?["clusterVersion"] == LOWEST_VERSION);
         upgrade(&mut cluster).await?;
         sample.is_in(&cluster, &sample.printed()?).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_disk_of_killed_replicas_is_enough_for_a_recovery() -> Result<()> {
+    for format in KILLED {
+        let sample = Sample::unpack(format)?;
+        // One of these two lacks the last ADDs.
+        (0..2).try_for_each(|i| std::fs::remove_dir_all(sample.path(&format!("replica-{i}"))))?;
+        let cluster = sample.start(Binaries::find()?).await?;
+        let then = sample.printed()?;
+        let rows = then["addresses"]["addresses"].as_array().context("no list")?;
+        let name = |row: &Value| {
+            Some(format!("{}/{}", row["node"]["cluster"].as_str()?, row["node"]["name"].as_str()?))
+        };
+        let nodes = BTreeSet::from_iter(rows.iter().filter_map(name));
+        std::fs::write(cluster.folder().join("nodes"), Vec::from_iter(nodes).join("\n"))?;
+        cluster.ctl_line(
+            "recover --yes --nodes nodes --skip-silent --agents-call-within 0s --wait 0s",
+        )?;
+        ensure!(list(&cluster, "cluster version")?["clusterVersion"] == LOWEST_VERSION);
+        let places = |all: &Value| {
+            let rows = all["addresses"].as_array().into_iter().flatten();
+            Vec::from_iter(rows.map(|row| format!("{} {}", row["address"], row["containerId"])))
+        };
+        assert_eq!(places(&list(&cluster, "address list")?), places(&then["addresses"]));
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_keeps_its_old_order_until_the_operator_agrees() -> Result<()> {
+    let sample = Sample::unpack(KILLED[2])?;
+    let cluster = sample.cluster().await?;
+    let node = cluster.node("new")?;
+    let plugin = node.plugin_with(cluster.binaries().plugin(), "net", json!({"pools": ["g"]}))?;
+    let add = |container| {
+        let args = "K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web-abcde";
+        plugin.run(Call { args, ..Call::new("ADD", container) })?.addresses()
+    };
+    let doctor =
+        || anyhow::Ok(String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?);
+    assert_eq!(add("a")?, ["10.6.0.2"]);
+    ensure!(doctor()?.contains("default:g"), "{}", doctor()?);
+    cluster.ctl_line("pool update shop-east --priority 0")?;
+    assert_eq!(add("b")?, ["10.7.0.1"]);
+    ensure!(!doctor()?.contains("default:g"));
+    Ok(())
+}
+
+/// The recovery of an early release can leave a running pod unrecorded, and leaves no mark of itself.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pod_of_an_earlier_incarnation_is_recorded_without_a_recovery() -> Result<()> {
+    let sample = Sample::unpack(KILLED[2])?;
+    let cluster = sample.cluster().await?;
+    let attachment = requests::attachment("skipped", "blue", "unrecorded");
+    let record = v1::Claim {
+        attachment: Some(attachment.clone()),
+        addresses: vec!["10.9.0.77/24".into()],
+        spaces: vec!["default".into()],
+        stamp: Some(requests::stamp()),
+        incarnation: "0123456789abcdef".into(),
+        running: true,
+        ..Default::default()
+    };
+    let report =
+        v1::ReportRequest { node: attachment.node, claims: vec![record], ..Default::default() };
+    cluster.client().report(report, PATIENCE).await?;
+    ensure!(cluster.ctl_line("recovery status")?.contains("is not recovering"));
+    ensure!(containers(&cluster)?.contains("unrecorded"));
+    Ok(())
+}
+
+/// The last release shows the lines of 0.1.0 without converting them, also after an upgrade.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn the_history_of_the_first_release_is_converted_whole() -> Result<()> {
+    let sample = Sample::unpack(FORMATS[0])?;
+    let mut cluster = sample.start(Binaries::released()?).await?;
+    cluster.ready().await?;
+    let history = |cluster: &Cluster| {
+        let mut changes = list(cluster, "history --limit 0")?["changes"].take();
+        changes.as_array_mut().context("no list")?.retain(|it| it["kind"] != "operation");
+        anyhow::Ok(changes)
+    };
+    let then = history(&cluster)?;
+    ensure!(then.as_array().is_some_and(|all| all.len() > 10), "{then}");
+    let untouched = Sample::unpack(FORMATS[0])?;
+    assert_eq!(history(&untouched.cluster().await?)?, then);
+
+    cluster.ctl_line("cluster upgrade --yes")?;
+    cluster.use_binaries(&Binaries::find()?);
+    // One replica gets the lines in a snapshot of the released leader, and one has them on its disk.
+    cluster.make_leader(0).await?;
+    cluster.rejoin(2).await?;
+    cluster.restart_gracefully(1).await?;
+    for i in [1, 2] {
+        cluster.ready().await?;
+        cluster.make_leader(i).await?;
+        assert_eq!(history(&cluster)?, then);
     }
     Ok(())
 }

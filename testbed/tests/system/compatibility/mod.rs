@@ -1,14 +1,11 @@
-//! Compatibility with all releases.
+//! Compatibility: the data of every release opens, and the programs of the last one work beside this build.
 //!
-//! - `formats`: this build opens the data that they left.
-//! - `rolling`: it replaces their replicas one by one under load, and they replace it again.
+//! - `formats`: this build opens the data that the releases left.
+//! - `rolling`: it replaces the released replicas one by one under load, and they replace it again.
 //! - `enrolled`: the same with agents that renew their certificates, and in the middle of a recovery.
-//! - `released`: their replicas and its own in one cluster.
-//! - `programs`: plugins, agents and `quoratectl` of one build work with replicas of another.
-//! - `client_0_2`, `client_0_3`: programs that were written against the libraries of those releases.
+//! - `released`: an upgraded cluster refuses the released replica.
+//! - `programs`: plugins, agents and `quoratectl` of one build work with replicas of the other.
 
-mod client_0_2;
-mod client_0_3;
 mod enrolled;
 mod formats;
 mod programs;

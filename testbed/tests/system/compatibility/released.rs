@@ -1,20 +1,13 @@
-//! Clusters with replicas of a release and of this build.
+//! A cluster of a newer version refuses the replicas of an older build.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::raft::v1::raft_client::RaftClient;
 use quorate_proto::raft::v1::{IdentifyRequest, JoinRequest};
-use quorate_proto::reason::Reason;
-use quorate_proto::v1::{
-    AddMemberRequest, Claim, ExcuseNodeRequest, FinishRecoveryRequest, InitClusterRequest,
-    InitMember, ReportRequest,
-};
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_proto::v1::{AddMemberRequest, InitClusterRequest, InitMember};
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::requests;
-
-const POOL: &str = "blue";
 
 /// Restarts one replica with the binaries of another build.
 fn restart_with_build(cluster: &mut Cluster, i: usize, build: &Binaries) -> Result<()> {
@@ -29,12 +22,7 @@ fn restart_with_build(cluster: &mut Cluster, i: usize, build: &Binaries) -> Resu
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
 async fn an_old_build_cannot_join_a_newer_cluster() -> Result<()> {
-    let older = Release::ALL.into_iter().filter(|it| it.cluster_version() < quorate_state::VERSION);
-    futures::future::try_join_all(older.map(cannot_join)).await.map(drop)
-}
-
-async fn cannot_join(release: Release) -> Result<()> {
-    let released = release.binaries()?;
+    let released = Binaries::released()?;
     let config =
         Config { replicas: 4, initial_members: Some(3), initialize: false, ..Config::default() };
     let mut cluster = Cluster::start(config).await?;
@@ -94,89 +82,5 @@ async fn a_new_cluster_never_accepts_a_build_that_is_too_old() -> Result<()> {
         Ok(())
     };
     tokio::time::timeout(PATIENCE, futures::future::try_join(init, joins)).await??;
-    Ok(())
-}
-
-/// The released build does not notice that its disk was restored to an older state. Such a replica must not stop the
-/// leader.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn a_leader_survives_an_old_build_on_an_older_disk() -> Result<()> {
-    let released = Release::V0_1.binaries()?;
-    // The cluster has the version of the released build.
-    let mut cluster = Cluster::of_release(Release::V0_1, Config::default()).await?;
-    for i in [0, 2] {
-        cluster.restart_gracefully(i).await?;
-        cluster.ready().await?;
-    }
-    cluster.create_pool(POOL, "10.7.0.0/16").await?;
-    ensure!(cluster.terminate(1).await?.success());
-    let copy = cluster.copy_disk(1, "copy")?;
-    restart_with_build(&mut cluster, 1, &released)?;
-    cluster.ready().await?;
-    cluster.make_leader(0).await?;
-    for i in 0..5 {
-        cluster.allocate("n", POOL, &format!("c{i}")).await?;
-    }
-    cluster.agreement().await?;
-    cluster.restore_disk(1, &copy)?;
-    let itself = cluster.endpoint(1).to_string();
-    cluster.restart_with(1, "--peer", &itself)?;
-    restart_with_build(&mut cluster, 1, &released)?;
-    cluster.wait_for_answer(1).await?;
-    for i in 5..30 {
-        cluster.allocate("n", POOL, &format!("c{i}")).await?;
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    ensure!(cluster.exit_status(0)?.is_none(), "the leader has exited");
-    ensure!(cluster.leader().await? == 0, "the leader has changed");
-    Ok(())
-}
-
-/// Release 0.2.0 leaves no mark on a node that it skips. After the upgrade, that node's pods must still not get an address
-/// that another node reports.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn a_node_that_0_2_0_has_skipped_gets_no_address_of_another_node() -> Result<()> {
-    let mut cluster =
-        Cluster::of_release(Release::V0_2, Config { replicas: 1, ..Config::default() }).await?;
-    cluster.ctl(&["pool", "create", POOL, "--cidr", "10.20.0.0/29"])?;
-    let add = requests::allocate(&requests::attachment("silent", POOL, "ended"), POOL);
-    let given = cluster
-        .client()
-        .allocate(add.clone(), PATIENCE)
-        .await?
-        .allocation
-        .context("no allocation")?;
-    let file = &cluster.backup()?;
-    cluster.wipe(0)?;
-    cluster.run_subcommand(0, &["restore", "--from", file])?;
-    cluster.restart_and_wait(0).await?;
-    cluster.ready().await?;
-    let [silent, rival] = ["silent", "rival"].map(requests::node);
-    cluster
-        .client()
-        .excuse_node(ExcuseNodeRequest { node: Some(silent.clone()) }, PATIENCE)
-        .await?;
-
-    cluster.use_binaries(&Binaries::find()?);
-    cluster.restart_gracefully(0).await?;
-    cluster.ready().await?;
-    cluster.ctl(&["cluster", "upgrade", "--yes"])?;
-    let client = cluster.client();
-    let refusal =
-        async || client.allocate(add.clone(), PATIENCE).await.err().and_then(|error| error.reason);
-    assert_eq!(refusal().await, Some(Reason::Recovering));
-
-    let (addresses, spaces) = given.addresses.into_iter().map(|it| (it.cidr, it.space)).unzip();
-    let (attachment, stamp) =
-        (Some(requests::attachment("rival", POOL, "runs")), Some(requests::stamp()));
-    let claims = vec![Claim { attachment, addresses, spaces, stamp, ..Claim::default() }];
-    client.excuse_node(ExcuseNodeRequest { node: Some(silent.clone()) }, PATIENCE).await?;
-    client
-        .report(ReportRequest { node: Some(rival.clone()), claims, ..Default::default() }, PATIENCE)
-        .await?;
-    client.finish_recovery(FinishRecoveryRequest { nodes: vec![silent, rival] }, PATIENCE).await?;
-    assert_eq!(refusal().await, Some(Reason::AddressTaken));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Rolling upgrades under load, with a rollback in between.
 //!
-//! After each restart, pods make the requests that later cluster versions decide differently. If this build followed
-//! such a rule before `cluster upgrade`, its state would differ from that of the released replicas.
+//! After each restart, pods make requests that depend on many rules. If this build decided one differently
+//! before `cluster upgrade`, its state would differ from that of the released replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{Call, Node, Plugin};
 use quorate_testbed::wait::until_true;
@@ -94,7 +94,7 @@ struct Site {
 type Pod<'a> = (usize, &'a str, &'a str, &'a str, &'a Value);
 
 impl Site {
-    /// Runs an ADD or a DEL. Only a full pool may refuse, since the versions differ in when a pool is full.
+    /// Runs an ADD or a DEL. Only a full pool may refuse.
     fn run(&mut self, verb: &str, (node, container, pod, ifname, ipam): Pod<'_>) -> Result<()> {
         let (node, build) = &self.nodes[node];
         let container = self.container(container);
@@ -191,27 +191,24 @@ impl Site {
         self.run("ADD", (1, "beside", "beside", "net1", &json!({"range": HANDOVER})))
     }
 
-    async fn round(&mut self, cluster: &Cluster, release: Release) -> Result<()> {
+    async fn round(&mut self, cluster: &Cluster) -> Result<()> {
         self.round += 1;
         self.names()?;
         self.migrations()?;
         self.gateways()?;
         self.wider_ranges()?;
-        if release != Release::V0_1 {
-            self.imports(cluster).await?;
-        }
-        Ok(())
+        self.imports(cluster).await
     }
 }
 
-async fn upgrade_from(release: Release) -> Result<()> {
-    let (old, new) = (release.binaries()?, Binaries::find()?);
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn no_add_fails_in_an_upgrade_and_a_rollback() -> Result<()> {
+    let (old, new) = (Binaries::released()?, Binaries::find()?);
     let mut cluster =
         Cluster::start(Config { binaries: Some(old.clone()), ..Config::default() }).await?;
-    if release != Release::V0_1 {
-        let request = requests::handover(HANDOVER, &["10.30.0.128/25"]);
-        cluster.client().set_handover(request, PATIENCE).await?;
-    }
+    let request = requests::handover(HANDOVER, &["10.30.0.128/25"]);
+    cluster.client().set_handover(request, PATIENCE).await?;
     let load = Arc::new(Load::default());
     let stop = Stop(load.clone());
     let (mut site, mut churning) = (Site::default(), Vec::new());
@@ -230,20 +227,19 @@ async fn upgrade_from(release: Release) -> Result<()> {
             cluster.restart_gracefully(i).await?;
             cluster.ready().await?;
             cluster.make_leader(leader).await?;
-            site.round(&cluster, release).await?;
+            site.round(&cluster).await?;
             load.goes_on().await?;
             let _paused = load.pause.write().await;
             cluster.agreement().await.with_context(|| format!("round {}", site.round))?;
             let version = cluster.status(i).await?.cluster_version;
-            ensure!(version == release.cluster_version(), "only an operator raises the version");
+            ensure!(
+                version == quorate_state::LOWEST_VERSION,
+                "only an operator raises the version"
+            );
         }
     }
-    if release == Release::V0_1 {
-        // At version 1 no address waits for a VM, so the upgrade has none to pass to its launcher pod.
-        site.guests.clear();
-    }
     cluster.ctl(&["cluster", "upgrade", "--yes"])?;
-    site.round(&cluster, release).await?;
+    site.round(&cluster).await?;
     load.goes_on().await?;
     drop(stop);
     for node in churning {
@@ -264,22 +260,4 @@ async fn holds_exactly(cluster: &Cluster, Site { running, guests, .. }: Site) ->
     let (lost, leaked) = (&running - &held, &held - &running);
     ensure!(lost.is_empty() && leaked.is_empty(), "lost: {lost:?}, leaked: {leaked:?}");
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn nothing_is_lost_from_0_1_0_and_back() -> Result<()> {
-    upgrade_from(Release::V0_1).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn nothing_is_lost_from_0_2_0_and_back() -> Result<()> {
-    upgrade_from(Release::V0_2).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn nothing_is_lost_from_0_3_0_and_back() -> Result<()> {
-    upgrade_from(Release::V0_3).await
 }

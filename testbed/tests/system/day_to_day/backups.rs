@@ -84,14 +84,6 @@ async fn an_emptied_file_pushes_out_no_backup_and_a_future_one_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_is_kept_also_if_the_cluster_cannot_note_it_yet() {
-    let site = site(&format!("--rehearse-upgrade=-{}", quorate_state::VERSION - 2)).await;
-    site.expect("backup rotate kept", 0, "only after `quoratectl cluster upgrade`");
-    assert_eq!(names(&site).len(), 1);
-    assert_eq!(check(&site)["summary"], "not watched below cluster version 3");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn backups_of_the_settings_are_counted_and_fetched_apart() {
     let site = site("--backup-max-age-s=3600").await;
     site.start("web").unwrap();
@@ -108,16 +100,6 @@ async fn backups_of_the_settings_are_counted_and_fetched_apart() {
     assert_eq!((&whole["allocations"], &whole["settingsOnly"]), (&1.into(), &false.into()));
     let settings = site.expect("backup fetch kept settings --settings -o json", 0, "");
     assert_eq!((&settings["allocations"], &settings["settingsOnly"]), (&0.into(), &true.into()));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_backup_of_the_settings_needs_cluster_version_4() {
-    let site = site(&format!("--rehearse-upgrade=-{}", quorate_state::VERSION - 3)).await;
-    for line in ["backup file --settings", "backup rotate kept --settings --follow"] {
-        site.expect(line, 1, "quoratectl cluster upgrade");
-    }
-    site.expect("backup rotate kept", 0, "");
-    site.expect("backup fetch kept file --settings", 1, "leave out --settings");
 }
 
 #[tokio::test(flavor = "multi_thread")]

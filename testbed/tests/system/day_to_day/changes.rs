@@ -4,9 +4,8 @@ use anyhow::{Context, Result, ensure};
 use quorate_client::{Client, Options};
 use quorate_proto::reason::Reason;
 use quorate_proto::v1::{self, EventFilter, EventKind, WatchRequest};
-use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::requests::{self, allocate, attachment, release};
+use quorate_testbed::requests::{self, allocate, attachment};
 use quorate_testbed::wait::until;
 use tonic::Streaming;
 
@@ -265,30 +264,24 @@ async fn a_backup_has_the_log_and_the_hourly_counts() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart_at_version_1() -> Result<()>
-{
-    for (versions_back, views) in [
-        (quorate_state::VERSION - 1, &["history", "audit", "address show 10.1.0.1"][..]),
-        (0, &["pool trend blue"]),
-    ] {
-        let arguments = vec![format!("--rehearse-upgrade=-{versions_back}")];
-        let mut cluster = single(Config { arguments, ..Config::default() }).await?;
-        add(cluster.client(), "a").await?;
-        let last = events(cluster.client(), EventFilter::default()).await?.pop().unwrap().wall_ms;
-        let file = cluster.backup()?;
-        cluster.restore_backup(&file)?;
-        let node = attachment("n1", "net", "a").node;
-        let finish = v1::FinishRecoveryRequest { nodes: node.iter().cloned().collect() };
-        cluster.client().excuse_node(v1::ExcuseNodeRequest { node }, PATIENCE).await?;
-        cluster.client().finish_recovery(finish, PATIENCE).await?;
-        cluster.restart_gracefully(0).await?;
-        let lost = cluster.client().get_address(address_at("10.1.0.1", last + 1), PATIENCE).await;
-        assert_eq!(lost.unwrap_err().reason, Some(Reason::LogTrimmed));
-        for view in views {
-            let notes =
-                String::from_utf8(cluster.ctl_command().args(view.split(' ')).output()?.stderr)?;
-            assert!(notes.contains("may be missing"), "{view}: {notes}");
-        }
+async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart() -> Result<()> {
+    let views = ["history", "audit", "address show 10.1.0.1", "pool trend blue"];
+    let mut cluster = single(Config::default()).await?;
+    add(cluster.client(), "a").await?;
+    let last = events(cluster.client(), EventFilter::default()).await?.pop().unwrap().wall_ms;
+    let file = cluster.backup()?;
+    cluster.restore_backup(&file)?;
+    let node = attachment("n1", "net", "a").node;
+    let finish = v1::FinishRecoveryRequest { nodes: node.iter().cloned().collect() };
+    cluster.client().excuse_node(v1::ExcuseNodeRequest { node }, PATIENCE).await?;
+    cluster.client().finish_recovery(finish, PATIENCE).await?;
+    cluster.restart_gracefully(0).await?;
+    let lost = cluster.client().get_address(address_at("10.1.0.1", last + 1), PATIENCE).await;
+    assert_eq!(lost.unwrap_err().reason, Some(Reason::LogTrimmed));
+    for view in views {
+        let notes =
+            String::from_utf8(cluster.ctl_command().args(view.split(' ')).output()?.stderr)?;
+        assert!(notes.contains("may be missing"), "{view}: {notes}");
     }
     Ok(())
 }
@@ -327,34 +320,6 @@ async fn the_audit_says_which_settings_of_a_pool_have_changed() -> Result<()> {
     assert!(
         audit.contains("blue +gateway=10.1.0.1") && audit.contains("blue -gateway=10.1.0.1"),
         "{audit}"
-    );
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn the_history_of_the_released_build_survives_a_rollback_and_the_upgrade() -> Result<()> {
-    let (old, new) = (Release::V0_1.binaries()?, Binaries::find()?);
-    let mut cluster = single(Config { binaries: Some(old.clone()), ..Config::default() }).await?;
-    let client = cluster.new_client()?;
-    for (host, name, build) in [(1, "a", &new), (2, "b", &old), (3, "c", &new), (4, "d", &new)] {
-        if name == "d" {
-            cluster.ctl(&["cluster", "upgrade", "--yes"])?;
-        }
-        add(&client, name).await?;
-        ensure!(cluster.terminate(0).await?.success());
-        cluster.use_binaries(build);
-        cluster.restart(0)?;
-        let shown = client.get_address(address_at(&format!("10.1.0.{host}"), 0), PATIENCE).await?;
-        assert_eq!(lines(&shown.history), [format!("Allocated {name}")]);
-    }
-    client.release(release(&attachment("n1", "net", "a")), PATIENCE).await?;
-    let of_pod = EventFilter { pod: "shop/a".into(), pool: "blue".into(), ..Default::default() };
-    assert_eq!(lines(&events(&client, of_pod).await?), ["Allocated a", "Released a"]);
-    let all = lines(&events(&client, EventFilter::default()).await?);
-    assert_eq!(
-        all[1..5],
-        ["Allocated b", "Allocated c", "UpgradeCluster(version=4)", "Allocated d"]
     );
     Ok(())
 }

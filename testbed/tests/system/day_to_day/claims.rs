@@ -5,7 +5,7 @@ use quorate_cri::v1::PodSandboxMetadata;
 use quorate_proto::v1;
 use quorate_testbed::agent::{DRA_SOCKET, KUBELET_SOCKET};
 use quorate_testbed::allocated;
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::cri::Runtime;
@@ -530,9 +530,11 @@ async fn an_earlier_address_from_old_volumes_starts_the_recovery_at_once() -> Re
     .await
 }
 
-/// Replicas of an old release serve claims, and its agent keeps their addresses after a rollback.
-async fn works_beside(release: Release) -> Result<()> {
-    let old = release.binaries()?;
+/// Replicas of the last release serve claims, and its agent keeps their addresses after a rollback.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn claims_work_beside_released_programs() -> Result<()> {
+    let old = Binaries::released()?;
     let config = Config { replicas: 1, binaries: Some(old.clone()), ..Config::default() };
     let mut cluster = Cluster::start(config).await?;
     cluster.use_binaries(&Binaries::find()?);
@@ -545,15 +547,6 @@ async fn works_beside(release: Release) -> Result<()> {
     site.kubelet.state().pods.remove("ml/train-0");
     site.worker.restart(&site.cluster, &site.cluster.endpoints()).await?;
     site.wait_for_holders(&[]).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn claims_work_beside_released_programs() -> Result<()> {
-    for release in Release::ALL {
-        works_beside(release).await?;
-    }
-    Ok(())
 }
 
 impl Site {

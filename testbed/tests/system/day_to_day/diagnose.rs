@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::plugin::{CLUSTER, Call, Outcome, Plugin};
@@ -403,24 +403,6 @@ async fn doctor_and_bundle_work_while_the_replicas_die() -> Result<()> {
             "{hidden}"
         );
         assert_eq!(hidden.contains("POOL_EXHAUSTED") && hidden.contains("10.1.0.1/30"), code == 1);
-    }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn replicas_of_the_last_release_are_checked_as_far_as_they_can_be() -> Result<()> {
-    let released = Release::V0_1.binaries()?;
-    let cluster =
-        Cluster::start(Config { replicas: 1, binaries: Some(released), ..Config::default() })
-            .await?;
-    ok(&cluster, "pool create a --cidr 10.1.0.0/24");
-    cluster.client().allocate(allocate(&attachment("w1", "net", "c"), "a"), PATIENCE).await?;
-    assert!(ok(&cluster, "doctor").to_string().contains("too old"));
-    assert!(ok(&cluster, "support-bundle")["parts"].to_string().contains("addresses"));
-    for line in ["leaks", "explain shop/db-0", "address release 10.1.0.1 --owner c"] {
-        let (code, error) = run(&cluster, line);
-        assert!(code == 1 && error.to_string().contains("too old"), "{line}: {error}");
     }
     Ok(())
 }

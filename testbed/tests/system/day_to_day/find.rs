@@ -5,7 +5,6 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::requests;
 
@@ -82,8 +81,8 @@ async fn filters_orders_and_limits_hold_across_spaces() -> Result<()> {
         ("--sort pod", "10.0.0.5 fd00::1 10.0.0.2 10.0.0.3"),
         ("--sort pod --limit 2", "10.0.0.5 fd00::1"),
         ("--sort node --limit 3", "10.0.0.3 fd00::1 10.0.0.2"),
-        ("--resting --pod shop/db-0 --node n1 --sort newest --limit 1", "10.0.0.4"),
-        ("--resting --namespace bank", ""),
+        ("--cooling --pod shop/db-0 --node n1 --sort newest --limit 1", "10.0.0.4"),
+        ("--cooling --namespace bank", ""),
         ("--free --limit 5", "10.0.0.6 10.0.0.7 10.0.0.12 10.0.0.13 fd00::2"),
         ("--free --pool p --cidr 10.0.0.0/7", "10.0.0.6 10.0.0.7 10.0.0.12"),
         ("--free --cidr fd00::/126", "fd00::2 fd00::3"),
@@ -177,24 +176,5 @@ async fn reservations_come_in_pages() -> Result<()> {
         request.page_token = page.next_page_token;
     }
     assert_eq!(request.page_token, "");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn a_replica_of_the_last_release_ignores_no_flag() -> Result<()> {
-    let released = Release::V0_1.binaries()?;
-    let mut cluster = small(Config { binaries: Some(released), ..one_replica() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
-    assert_eq!(listed(&cluster, "--sort pod --limit 2")?, "10.0.0.5 fd00::1");
-    for flags in [
-        "list --pod shop/web",
-        "list --cidr ::/0",
-        "list --free --limit 1",
-        "show 10.0.0.2 --at 1s",
-    ] {
-        let error = words(&cluster, &format!("address {flags}")).unwrap_err();
-        assert!(error.to_string().contains("too old"), "{flags}: {error}");
-    }
     Ok(())
 }

@@ -2,8 +2,7 @@
 
 use anyhow::Result;
 use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
-use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::cluster::{Cluster, PATIENCE};
 use serde_json::json;
 
 use super::pools::{COUNTS, command, refused, run, save, values};
@@ -135,46 +134,6 @@ async fn a_second_parent_in_the_group_ends_the_warning_about_the_first() -> Resu
         run(&cluster, "pool subnets rail -o name")?.0,
         "10.1.0.0/28\n10.1.0.16/28\n10.2.0.0/28\n"
     );
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn a_group_keeps_its_order_until_the_operator_agrees() -> Result<()> {
-    const POOLS: [&str; 2] = [
-        "{name: east, group: site, cidr: 10.1.0.0/24}",
-        "{name: shop-east, group: site, cidr: 10.7.0.0/24, namespaces: [shop]}",
-    ];
-    let binaries = Some(Release::V0_3.binaries()?);
-    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
-    apply(&cluster, &POOLS)?;
-    let newer = [
-        "pool update east --priority 0",
-        "pool update east --node-selector gpu",
-        "pool move east --cidr 10.2.0.0/24",
-    ];
-    newer.iter().try_for_each(|line| refused(&cluster, line, "need cluster version 4"))?;
-    cluster.terminate(0).await?;
-    cluster.restart_and_wait(0).await?;
-    cluster.ready().await?;
-    has(
-        &run(&cluster, "cluster upgrade --yes")?.1,
-        &["default:site, with the pool shop-east", "--priority 0"],
-    )?;
-
-    has(
-        &run(&cluster, "pool update east --cool-down 1s")?.1,
-        &["keeps the order of release 0.3.0"],
-    )?;
-    apply(&cluster, &POOLS)?;
-    let site = plugin(&cluster.node("n")?, cluster.binaries(), &["site"])?;
-    assert_eq!(add(&site, "shop/a")?.addresses()?, ["10.1.0.1"]);
-    has(&doctor(&cluster)?, &["default:site"])?;
-    run(&cluster, "pool update shop-east --priority 0")?;
-    apply(&cluster, &POOLS)?;
-    assert_eq!(add(&site, "shop/b")?.addresses()?, ["10.7.0.1"]);
-    assert!(!doctor(&cluster)?.contains("default:site"));
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::requests;
 use serde_json::{Value, json};
@@ -200,35 +200,4 @@ async fn a_pool_shrinks_widens_and_is_drained() -> Result<()> {
     );
     run(&cluster, "pool enable p")?;
     add(&cluster, "c").await.map(drop)
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn a_command_line_that_knows_no_disabled_pools_does_not_enable_one() -> Result<()> {
-    let cluster = with_pool(None).await?;
-    run(&cluster, "pool disable p")?;
-    let mut update = command(&cluster, &Release::V0_1.binaries()?, "pool update p --cool-down 1m");
-    ensure!(update.output()?.status.success());
-    let error = add(&cluster, "c").await.err().context("the pool is enabled")?;
-    ensure!(error.to_string().contains("is disabled"), "{error}");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn new_changes_wait_for_the_upgrade() -> Result<()> {
-    let released = Release::V0_1.binaries()?;
-    let mut cluster = with_pool(Some(released)).await?;
-    cluster.use_binaries(&Binaries::find()?);
-    save(&cluster, "version: 1\ncidr: 10.2.0.0/24")?;
-    refused(&cluster, "pool drain p", "too old")?;
-    refused(&cluster, "apply -f f.yaml", "too old")?;
-    cluster.terminate(0).await?;
-    cluster.restart(0)?;
-    cluster.ready().await?;
-    assert_eq!(values(&cluster, "pool update p --cool-down 1m", "changedAt")?, json!([null]));
-    let lines = ["pool disable p", "apply -f f.yaml", "pool update p --cidr 10.1.0.0/23"];
-    lines.iter().try_for_each(|line| refused(&cluster, line, "cluster upgrade"))?;
-    cluster.client().upgrade_cluster(v1::UpgradeClusterRequest::default(), PATIENCE).await?;
-    lines.iter().try_for_each(|line| run(&cluster, line).map(drop))
 }

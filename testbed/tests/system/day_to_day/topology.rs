@@ -1,9 +1,8 @@
 //! Pools by rack and namespace, and a subnet for each node, with the real plugin, `quoratectl` and console.
 
 use anyhow::{Context, Result, ensure};
-use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
-use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::binaries::Binaries;
+use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::http;
 use quorate_testbed::plugin::{Call, Node, Outcome, Plugin};
@@ -236,61 +235,4 @@ async fn a_subnet_survives_a_restore() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_subnet_survives_a_recovery_without_a_backup() -> Result<()> {
     keeps_its_subnet(false).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn released_programs_use_groups_and_subnets_and_remove_no_limit() -> Result<()> {
-    for release in Release::ALL {
-        let (cluster, old) = (with_pools().await?, &release.binaries()?);
-        let node = cluster.node("n")?;
-        let racks = plugin(&node, old, &["racks"])?;
-        let early = add(&racks, "shop/a")?;
-        assert_eq!(early.error_code()?, if release.cluster_version() < 3 { 101 } else { 11 });
-        has(&early.stdout, &["labels"])?;
-        ensure!(node.files("spool")?.is_empty(), "the plugin takes the outcome for unknown");
-        run(&cluster, "node label local/n rack=r2")?;
-        assert_eq!(got(&add(&racks, "shop/a")?)?, "10.2.0.2/24 via 10.2.0.1");
-        assert_eq!(
-            got(&add(&plugin(&node, old, &["rail"])?, "shop/b")?)?,
-            "10.4.0.2/30 via 10.4.0.1"
-        );
-
-        ensure!(command(&cluster, old, "pool update r1 --cool-down 1m").output()?.status.success());
-        assert_eq!(
-            values(&cluster, "pool show r1", "group nodeLabels/rack")?,
-            json!(["racks", "r1"])
-        );
-        run(&cluster, "pool update r1 --node-selector gpu --priority 5")?;
-        ensure!(command(&cluster, old, "pool update r1 --cool-down 2m").output()?.status.success());
-        let kept =
-            values(&cluster, "pool show r1", "priority nodeSelector/matchExpressions/0/key")?;
-        assert_eq!(kept, json!([5, "gpu"]));
-
-        run(&cluster, "pool move r2 --cidr 10.5.0.0/24 --gateway 10.5.0.1")?;
-        assert_eq!(got(&add(&racks, "shop/c")?)?, "10.5.0.2/24 via 10.5.0.1");
-    }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn limits_wait_for_the_upgrade() -> Result<()> {
-    let binaries = Some(Release::V0_2.binaries()?);
-    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
-    save(&cluster, POOLS)?;
-    let lines = [
-        "apply -f f.yaml",
-        "pool create x --cidr 10.8.0.0/24 --namespaces x",
-        "node label local/n a=b",
-    ];
-    lines[..2].iter().try_for_each(|line| refused(&cluster, line, "cluster upgrade"))?;
-    refused(&cluster, lines[2], "too old")?;
-    cluster.terminate(0).await?;
-    cluster.restart(0)?;
-    cluster.ready().await?;
-    lines.iter().try_for_each(|line| refused(&cluster, line, "cluster upgrade"))?;
-    cluster.client().upgrade_cluster(v1::UpgradeClusterRequest::default(), PATIENCE).await?;
-    lines.iter().try_for_each(|line| run(&cluster, line).map(drop))
 }

@@ -5,7 +5,6 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::CLUSTER;
@@ -206,23 +205,6 @@ async fn pages_list_nodes_with_and_without_a_status() -> Result<()> {
         page_token = page.next_page_token;
     }
     assert_eq!(pages, ["a-b+", "c+d-", "e+f+", "g+"]);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn a_leader_of_the_released_build_refuses_a_status_at_once() -> Result<()> {
-    let released = Release::V0_1.binaries()?;
-    let mut cluster = steady(Config { binaries: Some(released), ..Config::default() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
-    cluster.restart(1)?;
-    cluster.ready().await?;
-    for i in [0, 1] {
-        let client = cluster.client_of(i)?;
-        let error =
-            client.publish_status(status_of("w"), PATIENCE).await.err().context("accepted")?;
-        assert_eq!((error.code, client.attempts()), (tonic::Code::Unimplemented, 1));
-    }
     Ok(())
 }
 

@@ -1,11 +1,10 @@
 //! Addresses that stay with a name, from the plugin's configuration to what `quoratectl` shows.
 
 use anyhow::{Result, ensure};
-use quorate_proto::v1::{self, ListAddressesRequest};
-use quorate_testbed::binaries::{Binaries, Release};
-use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_proto::v1::ListAddressesRequest;
+use quorate_testbed::binaries::Binaries;
+use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::plugin::{CLUSTER, Call, Node, Plugin};
-use quorate_testbed::requests;
 use quorate_testbed::wait::until_true;
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
@@ -48,7 +47,7 @@ async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<
     shows(&cluster, "address list -o wide", &identity)?;
     node.delete("a")?;
     shows(&cluster, "address list", "no addresses")?;
-    shows(&cluster, "address list --resting", &format!("10.20.0.1 {identity} eth0"))?;
+    shows(&cluster, "address list --cooling", &format!("10.20.0.1 {identity} eth0"))?;
     shows(
         &cluster,
         "address show 10.20.0.1",
@@ -56,7 +55,7 @@ async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<
     )?;
     add(&node, "b", "web;IP=10.20.0.1")?;
     shows(&cluster, "address show 10.20.0.1", "lost to shop/web shop/db-0")?;
-    shows(&cluster, "address list --resting", "no addresses in cool-down")?;
+    shows(&cluster, "address list --cooling", "no addresses in cool-down")?;
     assert_eq!(add(&node, "c", "db-1")?, "10.20.0.2");
     node.delete("b")?;
     node.delete("c")?;
@@ -129,51 +128,4 @@ async fn a_cluster_that_lost_its_disks_learns_identities_from_its_nodes() -> Res
     shows(&cluster, "address show 10.20.0.1", "Shared with")?;
     shows(&cluster, "address show 10.20.0.2", &format!("Identity {CLUSTER}/shop/aaaaa"))?;
     shows(&cluster, "reservation list", "no reservations")
-}
-
-/// Whether a StatefulSet's pod, a named service and a migrating virtual machine each keep their address.
-fn keep_their_addresses(cluster: &Cluster, round: &str) -> Result<[bool; 3]> {
-    let plain = plugin(cluster, &format!("{round}-plain"), json!({"liveMigration": true}))?;
-    let named = plugin(cluster, &format!("{round}-named"), json!({"identity": round}))?;
-    let restart = |plugin: &Plugin, pod: &str| {
-        let before = add(plugin, "old", pod)?;
-        plugin.delete("old")?;
-        anyhow::Ok(add(plugin, "new", pod)? == before)
-    };
-    let launch = |end: &str| add(&plain, end, &format!("virt-launcher-{round}-{end}"));
-    Ok([
-        restart(&plain, &format!("{round}-0"))?,
-        restart(&named, "smtp")?,
-        launch("aaaaa")? == launch("bbbbb")?,
-    ])
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn released_replicas_and_these_decide_alike_until_the_upgrade() -> Result<()> {
-    let mut cluster = Cluster::of_release(Release::V0_1, Config::default()).await?;
-    // First an old replica leads, then a new one beside an old one, then all are new.
-    for (replaced, leader) in [(0, 2), (1, 0), (2, 0)] {
-        cluster.restart_gracefully(replaced).await?;
-        cluster.ready().await?;
-        cluster.make_leader(leader).await?;
-        let round = format!("round{replaced}");
-        let (reserved, identity) = (format!("10.20.0.20{replaced}"), format!("shop/{round}"));
-        cluster.ctl(&["reservation", "create", &reserved, "--identity", &identity])?;
-        assert_eq!(keep_their_addresses(&cluster, &round)?, [false; 3], "{round}");
-        // A takeover needs no confirmation yet, which an old replica would not ask for.
-        for (boot_ns, sandbox) in [(1, "older"), (2, "newer")] {
-            let request = v1::AllocateRequest {
-                pod: Some(v1::Pod { uid: "uid".into(), ..v1::Pod::default() }),
-                stamp: Some(v1::Stamp { epoch: 1, boot_ns }),
-                replaces: Some(String::new()),
-                ..requests::allocate(&requests::attachment(&round, "net", sandbox), RANGE)
-            };
-            cluster.client().allocate(request, PATIENCE).await?;
-        }
-        cluster.agreement().await?;
-    }
-    cluster.ctl(&["cluster", "upgrade", "--yes"])?;
-    assert_eq!(keep_their_addresses(&cluster, "upgraded")?, [true; 3]);
-    cluster.agreement().await.map(drop)
 }

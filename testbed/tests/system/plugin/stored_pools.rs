@@ -1,7 +1,7 @@
 //! Networks that name pools: their bridges, their routes, and pools that are missing.
 
 use anyhow::{Result, ensure};
-use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::plugin::{Call, Node, Plugin};
 use quorate_testbed::wait::until;
 use quorate_testbed::worker::{Namespace, Worker};
@@ -46,26 +46,19 @@ async fn no_pod_gets_the_address_of_a_bridge_also_after_a_restore() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn below_version_4_the_plugin_refuses_the_address_of_its_bridge() -> Result<()> {
-    let older =
-        Config::with_arguments(&format!("--rehearse-upgrade=-{}", quorate_state::VERSION - 3));
-    let cluster = Cluster::start(Config { replicas: 1, ..older }).await?;
+async fn a_pod_that_has_the_address_of_its_bridge_is_refused_until_it_is_deleted() -> Result<()> {
+    let cluster = Cluster::single().await?;
     cluster.create_pool("plain", "10.1.0.0/24").await?;
-    let plugin = network(&cluster, &cluster.node("a")?, json!(["plain"]), true)?;
-    let (refused, advice) =
-        (plugin.run(Call::new("ADD", "c"))?.stdout, "reservation create 10.1.0.1");
-    ensure!(refused.contains("ADDRESS_IS_GATEWAY") && refused.contains(advice), "{refused}");
-    cluster.ctl_line(advice)?;
-    assert_eq!(plugin.add("c")?, "10.1.0.2");
-
-    let parent =
-        |more| format!("{{name: parent, cidr: 10.2.0.0/16, perNode: {{prefix: 24{more}}}}}");
-    apply(&cluster, &parent(""))?;
-    let plugin = network(&cluster, &cluster.node("b")?, json!(["parent"]), true)?;
-    let refused = plugin.run(Call::new("ADD", "d"))?.stdout;
-    ensure!(refused.contains("add 1 to perNode.exclude"), "{refused}");
-    apply(&cluster, &parent(", exclude: [1]"))?;
-    assert_eq!(plugin.add("d")?, "10.2.0.2");
+    let node = cluster.node("a")?;
+    assert_eq!(network(&cluster, &node, json!(["plain"]), false)?.add("c")?, "10.1.0.1");
+    let plugin = network(&cluster, &node, json!(["plain"]), true)?;
+    let refused = plugin.run(Call::new("ADD", "c"))?.stdout;
+    ensure!(
+        refused.contains("ADDRESS_IS_GATEWAY") && refused.contains("delete the pod"),
+        "{refused}"
+    );
+    plugin.delete("c")?;
+    assert_eq!(plugin.add("d")?, "10.1.0.2");
     Ok(())
 }
 

@@ -7,7 +7,6 @@ use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_cri::v1::PodSandboxMetadata;
 use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::cri::Runtime;
 use quorate_testbed::plugin::{Call, Outcome};
@@ -81,17 +80,6 @@ async fn until_recorded(cluster: &Cluster, pod: &str) -> Result<()> {
 
 async fn until_recovering(cluster: &Cluster) -> Result<()> {
     until_contains("is recovering", async || cluster.ctl_line("recovery status")).await.map(drop)
-}
-
-/// A cluster of this build that has not been upgraded.
-async fn cluster_of_version_3() -> Result<Cluster> {
-    let binaries = Some(Release::V0_3.binaries()?);
-    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
-    cluster.terminate(0).await?;
-    cluster.restart(0)?;
-    cluster.ready().await?;
-    Ok(cluster)
 }
 
 async fn lose_all_disks(cluster: &mut Cluster) -> Result<()> {
@@ -192,16 +180,6 @@ async fn deleting_the_pod_that_address_in_use_names_lets_the_next_pod_start() ->
     delete_the_pod_that_the_error_names(&cluster, &mut node)
 }
 
-/// The agent runs here, since an older cluster does not record what it reports.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn deleting_the_pod_that_address_in_use_names_also_helps_below_version_4() -> Result<()> {
-    let cluster = cluster_of_version_3().await?;
-    let mut node = Node::start(&cluster).await?;
-    cause_address_in_use(&cluster, &mut node).await?;
-    delete_the_pod_that_the_error_names(&cluster, &mut node)
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn after_the_report_of_an_address_in_use_no_other_pod_gets_it() -> Result<()> {
     let cluster = Cluster::single().await?;
@@ -264,30 +242,6 @@ async fn a_node_from_a_newer_installation_begins_no_recovery() -> Result<()> {
     older.client().report(report, CALL).await?;
     assert!(older.ctl_line("recovery status")?.contains("is not recovering"));
     Ok(())
-}
-
-/// A recovery below version 4 can leave a running pod unrecorded, and leaves no mark of itself.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn an_upgrade_records_the_pods_of_earlier_incarnations_without_a_recovery() -> Result<()> {
-    let cluster = cluster_of_version_3().await?;
-    cluster.ctl_line("cluster upgrade --yes")?;
-    let attachment = requests::attachment("skipped", "blue", "web");
-    let record = v1::Claim {
-        attachment: Some(attachment.clone()),
-        addresses: vec![format!("{FIRST}/24")],
-        spaces: vec!["default".into()],
-        stamp: Some(v1::Stamp { epoch: 1, boot_ns: 1 }),
-        pod: Some(requests::pod("shop", "web")),
-        incarnation: "0123456789abcdef".into(),
-        running: true,
-        ..Default::default()
-    };
-    let report =
-        v1::ReportRequest { node: attachment.node, claims: vec![record], ..Default::default() };
-    cluster.client().report(report, CALL).await?;
-    assert!(cluster.ctl_line("recovery status")?.contains("is not recovering"));
-    until_recorded(&cluster, "web").await
 }
 
 #[tokio::test(flavor = "multi_thread")]

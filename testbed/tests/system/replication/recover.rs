@@ -11,7 +11,6 @@ use anyhow::{Context, Result, ensure};
 use quorate_client::Reason;
 use quorate_proto::{sources, v1};
 use quorate_testbed::allocated;
-use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::wait::{until, until_contains};
@@ -216,33 +215,6 @@ async fn newer_settings_are_loaded_over_an_old_volume_whose_log_has_passed_them(
     recover(cluster, &["a"], "--backups kept --wait 1s --skip-silent")?;
     ensure!(cluster.ctl_line("pool list")?.contains("green"));
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn a_volume_from_before_the_upgrade_has_to_be_emptied_for_newer_settings() -> Result<()> {
-    let config = Config { replicas: 1, ..Config::default() };
-    let cluster = &mut Cluster::of_release(Release::V0_3, config).await?;
-    cluster.kill(0)?;
-    let old = cluster.copy_disk(0, "old")?;
-    cluster.restart_all().await?;
-    until("the upgrade", PATIENCE, async || cluster.ctl_line("cluster upgrade --yes")).await?;
-    pool(cluster).await?;
-    let worker = Worker::start(cluster, "a", RANGE).await?;
-    let running = [Container::start(&worker, "web")?];
-    cluster.create_pool("green", "10.21.0.0/24").await?;
-    back_up(cluster, "--settings")?;
-    cluster.restore_disk(0, &old)?;
-    cluster.restart_all().await?;
-    until_contains("the cluster is recovering", async || cluster.ctl_line("recovery status"))
-        .await?;
-
-    let refusal = recover(cluster, &["a"], "--backups kept").err().context("settings are lost")?;
-    ensure!(format!("{refusal:#}").contains("with empty data folders"), "{refusal:#}");
-    lose(cluster, &[0]).await?;
-    recover(cluster, &["a"], "--backups kept")?;
-    ensure!(cluster.ctl_line("pool list")?.contains("green"));
-    assert_whole(cluster, &worker, &running).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

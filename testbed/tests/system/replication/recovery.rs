@@ -408,7 +408,7 @@ async fn a_record_that_a_del_has_left_does_not_keep_a_node_from_the_restored_clu
     let record = worker.node.files("ledger")?.remove(0);
     let content = std::fs::read(&record)?;
     worker.plugin.delete("gone")?;
-    // As the plugins of 0.1.0 and 0.2.0 do when the ADD gets its answer after the DEL.
+    // Old ledgers have such records, of an ADD that got its answer after the DEL.
     std::fs::write(&record, content)?;
 
     std::fs::write(cluster.folder().join("nodes"), "local/worker-1")?;

@@ -1,7 +1,6 @@
 //! `--stop-wait-s`: a replica delays its stop while the majority needs it.
 
 use anyhow::{Result, ensure};
-use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::wait::{until, until_true};
 
@@ -110,20 +109,4 @@ async fn a_learner_an_applicant_and_a_sole_voter_do_not_wait() -> Result<()> {
         leaves(&mut cluster, i, why).await?;
     }
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn replicas_of_the_released_build_count() -> Result<()> {
-    let mut cluster = Cluster::of_release(Release::V0_1, Config::default()).await?;
-    cluster.restart_with(0, "--stop-wait-s", "600")?;
-    cluster.use_binaries(&Release::V0_1.binaries()?);
-    cluster.ready().await?;
-    cluster.make_leader(1).await?;
-    cluster.wipe(2)?;
-    write(&cluster, 1)?;
-    stays(&cluster, 0).await?;
-    cluster.restart(2)?;
-    leaves(&mut cluster, 0, RELIEVED).await?;
-    write(&cluster, 2)
 }

@@ -9,7 +9,6 @@ use quorate_client::Reason;
 use quorate_cri::v1::PodSandboxMetadata;
 use quorate_proto::v1;
 use quorate_testbed::allocated;
-use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::cri::Runtime;
 use quorate_testbed::plugin::{CLUSTER, Call};
@@ -75,16 +74,6 @@ impl Node {
         self.run_foreign(pod, address)?;
         self.worker.wait_for_files("imported", marks + 1).await
     }
-}
-
-/// A replica of this build, in a cluster that release 0.2.0 has made.
-async fn at_version_2() -> Result<Cluster> {
-    let mut cluster =
-        Cluster::of_release(Release::V0_2, Config { replicas: 1, ..Config::default() }).await?;
-    cluster.kill(0)?;
-    cluster.restart(0)?;
-    cluster.ready().await?;
-    Ok(cluster)
 }
 
 async fn upgrade(cluster: &Cluster) -> Result<String> {
@@ -156,12 +145,6 @@ async fn an_imported_address_that_an_old_disk_lacks_starts_a_recovery() -> Resul
     lose_an_import(Cluster::single().await?).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn so_does_one_that_a_disk_from_before_the_upgrade_lacks() -> Result<()> {
-    lose_an_import(at_version_2().await?).await
-}
-
 async fn lose_an_import(mut cluster: Cluster) -> Result<()> {
     let node = Node::start(&cluster, "a", "300ms").await?;
     cluster.kill(0)?;
@@ -227,36 +210,6 @@ async fn an_imported_pod_that_is_made_again_at_once_gets_its_address_back() -> R
     node.runtime.remove("db-0");
     fs::remove_file(node.result("db-0"))?;
     assert_eq!(node.run("db-0", "second")?, "10.5.0.7");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn a_backup_from_before_the_upgrade_does_not_lose_the_address_of_a_guest() -> Result<()> {
-    let mut cluster = at_version_2().await?;
-    let node = Node::start(&cluster, "a", "300ms").await?;
-    let backup = &cluster.backup()?;
-    upgrade(&cluster).await?;
-    assert_eq!(node.run("virt-launcher-erp-aaaaa", "source")?, "10.5.0.1");
-    node.run("virt-launcher-erp-bbbbb", "target")?;
-    node.worker.plugin.run(Call { ifname: "net1", ..Call::new("DEL", "source") })?;
-    node.runtime.remove("source");
-
-    cluster.restore_backup(backup)?;
-    until("a report that cannot count yet", PATIENCE, async || {
-        let nodes = cluster.client().list_nodes(Default::default(), PATIENCE).await?.nodes;
-        ensure!(nodes.iter().any(|one| one.standing() == v1::ReportStanding::Waits), "{nodes:?}");
-        anyhow::Ok(())
-    })
-    .await?;
-    upgrade(&cluster).await?;
-    finish_recovery(&cluster, &["a"]).await?;
-    // A report from just before the DEL can reach the restored cluster. The source is then an owner too, until its agent releases it.
-    let mut of_target = allocated::addresses(cluster.client()).await?;
-    of_target.retain(|one| {
-        one.allocation.iter().flat_map(|it| &it.attachment).any(|it| it.container_id == "target")
-    });
-    assert_eq!(Vec::from_iter(of_target.iter().map(|it| &it.address)), ["10.5.0.1", "10.5.0.2"]);
     Ok(())
 }
 

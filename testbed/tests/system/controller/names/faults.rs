@@ -1,9 +1,7 @@
 //! Names while Quorate or Kubernetes is down, after a recovery, and beside a controller that lags behind.
 
 use anyhow::Result;
-use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
 use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
@@ -170,32 +168,6 @@ async fn a_name_goes_before_its_address_is_reused_although_the_leader_hangs() ->
     until("the release", PATIENCE, release).await?;
     until("the address", PATIENCE, async || site.allocate(next.add(&["full"])).await).await?;
     assert_eq!(site.names("db").await?, "");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Kubernetes and the released binaries"]
-async fn names_work_with_replicas_of_0_3_and_the_controller_asks_for_an_upgrade() -> Result<()> {
-    let binaries = Some(Release::V0_3.binaries()?);
-    let mut site = Site::with_config(Config { replicas: 1, binaries, ..Config::default() }).await?;
-    let new = Binaries::find()?;
-    site.cluster.use_binaries(&new);
-    site.open_shop()?;
-    site.cluster.create_pool("v4", "10.1.0.0/16").await?;
-    site.create_service(service("db", "app=db")).await?;
-    site.run_pod(pod("db-0", "db"), &["v4"]).await?;
-    site.start_controller("--names --interval=300ms")?;
-    site.until_names("db", "db-0=10.1.0.1").await?;
-    let advice = "its DNS name is removed late. Upgrade them to release 0.4.0";
-    until_problem(&site, advice).await?;
-
-    site.cluster.restart_gracefully(0).await?;
-    let has_no_problem = async || {
-        let (_, problems) = http::get(&site.controllers[0].1, "/readyz").await?;
-        Ok(!problems.contains(advice) && !problems.contains("cannot be watched"))
-    };
-    until_true("a watch of the changes", has_no_problem).await?;
-    assert_eq!(site.names("db").await?, "db-0=10.1.0.1");
     Ok(())
 }
 

@@ -40,7 +40,6 @@ const PROGRAMS: &[&str] = &[
     "quorate",
     "kubectl",
     "helm",
-    "../quorate/deploy/from-whereabouts.sh",
     "export",
     "[",
     "echo",

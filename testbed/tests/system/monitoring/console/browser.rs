@@ -59,11 +59,8 @@ impl Browser {
 
     async fn post(&self, path: &str, body: Value) -> Result<Value> {
         let (Browser { address, session, .. }, body) = (self, body.to_string());
-        let request = format!(
-            "POST {session}{path} HTTP/1.1\r\nHost: {address}\r\nContent-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        let (code, _head, answer) = http::exchange(address, &request, 2 * PATIENCE).await?;
+        let request = http::request("POST", address, &format!("{session}{path}"))?;
+        let (code, answer) = http::send(request.body(body.clone()).timeout(2 * PATIENCE)).await?;
         let answer = serde_json::from_str::<Value>(&answer)?["value"].take();
         ensure!(code == 200, "{path} {body}: {}", answer["message"]);
         Ok(answer)

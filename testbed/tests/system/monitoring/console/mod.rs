@@ -7,8 +7,8 @@ use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::demo::Demo;
+use quorate_testbed::requests;
 use quorate_testbed::wait::until_true;
-use quorate_testbed::{http, requests};
 
 use browser::{Browser, DOWN, ENTER, HOME, RIGHT};
 
@@ -172,9 +172,13 @@ async fn other_sites_names_and_users_are_refused() -> Result<()> {
     ] {
         let sent =
             request.replace("ROOT", root).replace("HERE", address).replacen('\r', " HTTP/1.1\r", 1)
-                + "\r\n\r\n";
-        let (code, head, _body) = http::exchange(address, &sent, PATIENCE).await?;
-        assert_eq!(code, expected, "{request}");
+                + "\r\nConnection: close\r\n\r\n";
+        // No client library would send some of these.
+        let mut stream = std::net::TcpStream::connect(address)?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        std::io::Write::write_all(&mut stream, sent.as_bytes())?;
+        let head = std::io::read_to_string(stream)?;
+        assert!(head.starts_with(&format!("HTTP/1.1 {expected} ")), "{request}: {head}");
         assert!(head.contains("content-security-policy: default-src 'none'"), "{head}");
     }
     cluster.kill(0)?;
