@@ -1,6 +1,5 @@
 //! Reads the kubeconfig from where kubectl takes it.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -12,7 +11,7 @@ use quorate_text::file::{self, Limited};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use crate::{KubernetesError, Result};
+use crate::{KubernetesError, Result, proxy};
 
 /// Largest kubeconfig, and largest file of authorities, in MiB.
 const MAX_MIB: u64 = 16;
@@ -39,34 +38,34 @@ fn merged(files: &[PathBuf]) -> Result<Kubeconfig, Problem> {
     })
 }
 
-fn choose(mut all: Kubeconfig, context: Option<String>) -> Result<Config, Problem> {
+/// The library can do this too, but it would also choose the proxy.
+fn choose(all: Kubeconfig, context: Option<String>) -> Result<Config, Problem> {
     let name = context.or(all.current_context).ok_or("it has no current context")?;
-    let context = all.contexts.iter().find(|it| it.name == name).and_then(|it| it.context.as_ref());
+    let context = all.contexts.into_iter().find(|it| it.name == name).and_then(|it| it.context);
     let context = context.ok_or(format!("it has no context {name}"))?;
-    let cluster = all.clusters.iter_mut().find(|it| it.name == context.cluster);
-    let cluster = cluster.and_then(|it| it.cluster.as_mut());
+    let cluster = all.clusters.into_iter().find(|it| it.name == context.cluster);
+    let cluster = cluster.and_then(|it| it.cluster);
     let cluster = cluster.ok_or(format!("it has no cluster {}", context.cluster))?;
+    let user = all.auth_infos.into_iter().find(|it| Some(&it.name) == context.user.as_ref());
+
     let server = cluster.server.as_deref().unwrap_or_default();
     // Without a scheme, the client would panic.
     let url = server.parse::<Uri>().ok().filter(|url| url.scheme().is_some());
     let url = url.ok_or(format!("its server {server} does not start with https://"))?;
-    let own_proxy = cluster.proxy_url.as_ref().filter(|url| !url.is_empty()).map(|url| url.parse());
-    let own_proxy = own_proxy.transpose().or(Err("its proxy is not a URL"))?;
-    // First, because the library reads a file of authorities whatever its size.
-    let root_cert = authorities(cluster)?;
-
-    let mut config = Config::try_from(Kubeconfig { current_context: Some(name), ..all })?;
-    config.root_cert = root_cert;
-    // As with kubectl, the environment decides only for remote servers without a proxy of their own.
-    if own_proxy.is_some() || is_loopback(&url) {
-        config.proxy_url = own_proxy;
+    let proxy = cluster.proxy_url.clone().filter(|url| !url.is_empty());
+    let proxy = proxy.or_else(|| proxy::of_environment(&url, |name| std::env::var(name).ok()));
+    let mut config = Config::new(url);
+    config.proxy_url =
+        proxy.map(|url| url.parse()).transpose().or(Err("its proxy is not a URL"))?;
+    config.default_namespace = context.namespace.unwrap_or(config.default_namespace);
+    config.root_cert = authorities(&cluster)?;
+    config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or_default();
+    config.tls_server_name.clone_from(&cluster.tls_server_name);
+    config.auth_info = user.and_then(|it| it.auth_info).unwrap_or_default();
+    if let Some(exec) = config.auth_info.exec.as_mut().filter(|exec| exec.provide_cluster_info) {
+        exec.cluster = Some((&cluster).try_into()?);
     }
     Ok(config)
-}
-
-fn is_loopback(server: &Uri) -> bool {
-    let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 /// The certificates that the server's must be signed by. `None` for those of this machine.

@@ -16,6 +16,7 @@ mod kubeconfig;
 mod login;
 mod marker;
 mod old_certificates;
+mod proxy;
 pub mod registration;
 pub mod renewal;
 mod secrets;
