@@ -12,7 +12,9 @@ pub enum Error {
         line: usize,
     },
     /// It has zero bytes.
-    #[error("it is not text, or is UTF-16 without a byte-order mark: save it as UTF-8")]
+    #[error(
+        "it has zero bytes, so it is not text, or is UTF-16 without a byte-order mark: save it as UTF-8"
+    )]
     NotText,
     /// It is a gzip or zip file.
     #[error("it is compressed: unpack it, or if it is a workbook, save it as CSV")]

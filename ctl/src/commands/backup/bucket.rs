@@ -207,7 +207,7 @@ impl Bucket {
         let (failed, unwritable) =
             (self.failed("read the backup"), |source| Error::File { path: to.to_owned(), source });
         let mut parts = self.store.get(&self.key(name)).await.map_err(&failed)?.into_stream();
-        let mut file = File::create(to).map_err(unwritable)?;
+        let mut file = super::file::create(to).map_err(unwritable)?;
         while let Some(part) = parts.try_next().await.map_err(&failed)? {
             file.write_all(&part).map_err(unwritable)?;
         }

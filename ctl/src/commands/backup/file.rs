@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -99,7 +100,10 @@ impl Partial {
             return Err(Error::FileExists(file.to_owned()));
         }
         check_folder(folder_of(file))?;
-        Partial::in_folder(folder_of(file))
+        // The file is made only when there is something to write, so an interrupted wait leaves none.
+        TempPath::try_from_path(file.with_added_extension("partial"))
+            .map(Partial)
+            .map_err(failed(file))
     }
 
     /// An empty one, whose name begins with [`PARTIAL`].
@@ -122,6 +126,11 @@ impl Partial {
     }
 }
 
+/// Creates a file that only its owner can read.
+pub(super) fn create(path: &Path) -> io::Result<File> {
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+}
+
 fn folder_of(file: &Path) -> &Path {
     file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
@@ -131,7 +140,7 @@ async fn receive(
     mut parts: Streaming<v1::BackupPart>,
     path: &Path,
 ) -> Result<()> {
-    let mut file = BufWriter::new(File::create(path).map_err(failed(path))?);
+    let mut file = BufWriter::new(create(path).map_err(failed(path))?);
     file.write_all(&backup::opening()).map_err(failed(path))?;
     let (mut bytes, mut expected, mut printed) = (0, 0, Instant::now());
     let watched = io::stderr().is_terminal();

@@ -87,8 +87,7 @@ impl Store {
             Store::Folder(folder) => {
                 let from = folder.join(name);
                 let mut source = fs::File::open(&from).map_err(failed(&from))?;
-                let copied =
-                    fs::File::create(to).and_then(|mut copy| io::copy(&mut source, &mut copy));
+                let copied = file::create(to).and_then(|mut copy| io::copy(&mut source, &mut copy));
                 copied.map(drop).map_err(failed(to))
             }
             Store::Bucket(bucket) => bucket.get(name, to).await,
