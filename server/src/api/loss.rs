@@ -14,6 +14,7 @@ use super::edge::{Call, Edge};
 use crate::codec::parse;
 use crate::incarnation;
 use crate::raft::membership::lost_time;
+use crate::raft::replica::Leading;
 use crate::runtime::Runtime;
 
 /// Begins a recovery if the caller has seen a later time than this cluster.
@@ -60,7 +61,9 @@ async fn recover_if<RT: Runtime>(
             .machine
             .read(|state| is_behind(state.cluster()).then(|| state.cluster().clone()))
     };
-    if behind().is_none() {
+    // A leader without a checkpoint has no state to compare with until it has applied its log.
+    let is_replaying = !edge.replica.is_initialized() && edge.replica.leading() == Leading::Here;
+    if behind().is_none() && !is_replaying {
         return Ok(());
     }
     // A new leader may not have applied all entries yet.

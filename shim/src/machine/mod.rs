@@ -12,7 +12,7 @@
 //! | the copy has kept that id | the firmware's id | [`hardware`] |
 //! | its cluster has gone back in time | the newest answer that it has had | [`seen`] |
 //!
-//! [`Machine::origin_of`] compares an attachment with all that.
+//! [`Machine::origin_of`] says by the machine id and the boot id where an attachment was made.
 
 mod cloned;
 pub mod epoch;

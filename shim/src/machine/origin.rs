@@ -14,13 +14,13 @@ pub struct Machine<'a> {
 pub enum MadeIn {
     /// On this machine, since its last boot.
     ThisBoot,
-    /// On this machine, before that.
+    /// On this machine, before its last boot.
     EarlierBoot,
     /// On this machine, but a boot id is missing.
     UnknownBoot,
-    /// Nothing shows that it was this machine, and its boot is known to be another one.
+    /// With another machine id or none, and in another boot.
     OtherMachine,
-    /// Nothing shows that it was this machine, but its boot may be this one, as after a copy with memory.
+    /// With another machine id or none. Its boot id is missing, or is the present one, as after a copy with memory.
     TwinMachine,
 }
 

@@ -164,13 +164,18 @@ pub(super) fn members(survey: &Survey) -> Check {
         .find(&problems::FEW_VOTERS, too_few)
 }
 
+/// The lowest cluster version at which replicas of this release answer.
+const LOWEST_VERSION: u32 = 4;
+
 pub(super) fn versions(survey: &Survey) -> Check {
     let releases: BTreeSet<&String> = survey.statuses().map(|status| &status.version).collect();
     let version =
         survey.statuses().map(|status| status.cluster_version).max().filter(|version| *version > 0);
     let supported = survey.statuses().map(|status| status.supports).min();
     let mixed = of_replicas(survey, |status| (releases.len() > 1).then(|| status.version.clone()));
-    let pending = version.zip(supported).filter(|(version, supported)| version < supported);
+    let old = version.filter(|version| *version < LOWEST_VERSION);
+    let pending =
+        version.xor(old).zip(supported).filter(|(version, supported)| version < supported);
     let pending =
         pending.map(|(version, supported)| format!("from version {version} to {supported}"));
     let nodes = of_agents(survey, |v1::AgentStatus { version, plugin_version, .. }| {
@@ -179,6 +184,7 @@ pub(super) fn versions(survey: &Survey) -> Check {
         differs.then(|| format!("agent {version}, plugin {plugin_version}"))
     });
     Check::new("versions", version.map(|version| format!("cluster version {version}")))
+        .find(&problems::OLD_DATA, old.map(|version| format!("it has cluster version {version}")))
         .find(&problems::MIXED_RELEASES, mixed)
         .find(&problems::UPGRADE_PENDING, pending)
         .find(&problems::NODE_RELEASES, nodes)

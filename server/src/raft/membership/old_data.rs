@@ -9,11 +9,9 @@ use futures::future::join_all;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use quorate_proto::storage::v1::{Command, command};
-use quorate_proto::v1;
 use quorate_state::LOWEST_VERSION;
 
 use super::upgrade;
-use crate::codec::describe::Description;
 use crate::raft::replica::{Leading, Replica};
 use crate::runtime::Runtime;
 use crate::types::Moment;
@@ -23,7 +21,7 @@ const ATTEMPT: Duration = Duration::from_secs(1);
 /// Time between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A call has waited for the raise until its deadline.
+/// The raise has not come before a call's deadline, or before the leader lost its majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the data is of an early release, and is raised to cluster version {LOWEST_VERSION} only once a majority of the replicas \
@@ -48,13 +46,10 @@ async fn attempt<RT: Runtime>(replica: &Replica<RT>) {
     if !has_supporting_majority(replica).await {
         return;
     }
-    let name = replica.identity.name.clone();
+    // It leaves no event. After old volumes have returned, the time of the last event tells the operator what was lost.
     let raise = Command {
         command: Some(command::Command::RaiseVersion(LOWEST_VERSION)),
-        actor: Some(v1::Actor { name, ..v1::Actor::default() }),
-        call: Some(
-            Description::default().list("version", [LOWEST_VERSION]).finish("UpgradeCluster"),
-        ),
+        ..Command::default()
     };
     match replica.propose_at_any_version(raise, Moment::<RT>::now() + ATTEMPT).await {
         Ok(_) => tracing::info!(version = LOWEST_VERSION, "raised the data of an early release"),

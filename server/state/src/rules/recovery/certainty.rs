@@ -3,17 +3,16 @@
 use crate::index::state::State;
 use crate::model::record::Allocation;
 
-/// What speaks for an allocation, from the least to the most. Rules compare it with the least that they accept.
+/// The evidence that a pod runs, from the weakest to the strongest. Rules compare it with the least that they accept.
 ///
 /// The first three have only data from before a loss, so their pods may have ended, and other pods may have their addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Certainty {
-    /// The running recovery has neither a report of it, nor has it skipped its node. Subnets, gateways and guests need not
-    /// reckon with it yet.
+    /// A recovery still waits for its node's report. Until then, subnets, gateways and guests ignore it.
     Awaited,
     /// The running recovery goes on without its node. A report can still come, so no ADD gets its addresses.
     Skipped,
-    /// A recovery has ended, and no report or ADD has named it since.
+    /// It is from before a finished recovery, and no report or ADD has named it since.
     InBackup,
     /// A ledger has it, but no container runtime has listed its sandbox. Its DEL may have come long ago.
     InLedger,
@@ -24,6 +23,7 @@ pub enum Certainty {
 impl State {
     /// How sure the cluster is that the pod of an allocation runs.
     pub fn certainty(&self, allocation: &Allocation) -> Certainty {
+        // These are revisions. `None` stands for "never", and is lower than every revision.
         let changed = Some(allocation.revision);
         let skipped = self.nodes.get(&allocation.attachment.node).and_then(|node| node.skipped);
         match self.cluster.recovering {
