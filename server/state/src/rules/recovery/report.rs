@@ -88,7 +88,15 @@ impl State {
             .fences
             .get(&record.attachment)
             .filter(|fence| is_this_boot && stamp <= fence.ended);
-        let is_replaced = |own: Arc<Allocation>| own.made > stamp && !has_all(&own, record);
+        // After a return to a snapshot, a boot starts over under a higher epoch, with earlier times. Restored data can lack that.
+        let may_be_undone = |own: &Allocation| {
+            self.has_version_5()
+                && self.certainty(own) <= Certainty::InBackup
+                && own.made.epoch < record.stamp.epoch
+        };
+        let is_replaced = |own: Arc<Allocation>| {
+            own.made > stamp && !has_all(&own, record) && !may_be_undone(&own)
+        };
         end.is_some_and(|fence| !(fence.is_forced && record.running))
             || self.allocations.get(&record.attachment).is_some_and(is_replaced)
     }
