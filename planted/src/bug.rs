@@ -125,6 +125,10 @@ pub enum Bug {
     KeepsExplainedAnswer,
     /// The plugin does not probe an inherited address, although the older sandbox has never had it on its interface.
     TrustsInheritedAddress,
+    /// An address that no pod has had counts as vacated.
+    TrustsUnusedAddress,
+    /// The plugin says that a pod was alone on its address, although it has skipped the probe.
+    TrustsSkippedProbe,
     /// The controller goes on without a node that Kubernetes calls ready.
     SkipsReadyNode,
     /// An empty replica forms a cluster of those that answer, even if they are a minority.

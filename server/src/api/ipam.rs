@@ -37,7 +37,7 @@ impl Handler for v1::AllocateRequest {
         check_not_retired(edge, call)?;
         let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
         let done = outcome.map_err(|refusal| not_allocated(edge, call, &self, &refusal))?;
-        let Done::Allocated { mut allocation, fresh, sources } = done else {
+        let Done::Allocated { mut allocation, fresh, sources, is_vacated } = done else {
             return Err(status::unexpected(&done));
         };
         if self.slots.iter().any(|slot| slot.choices.len() > 1)
@@ -55,7 +55,7 @@ impl Handler for v1::AllocateRequest {
         }
         let allocation = Some(view::allocation(&allocation));
         let sources = sources.into_iter().map(|it| view::address_source(it).into()).collect();
-        Ok(v1::AllocateResponse { header, allocation, fresh, sources })
+        Ok(v1::AllocateResponse { header, allocation, fresh, sources, vacated: is_vacated })
     }
 
     async fn receive<RT: Runtime>(edge: &Edge<RT>, request: Request<Self>) -> Reply<Self> {

@@ -209,6 +209,7 @@ fn release(request: &v1::ReleaseRequest) -> Result<Release, Malformed> {
         boot_id: optional_name("boot_id", &request.boot_id)?,
         previous,
         answers: Vec::new(),
+        was_alone: request.was_alone,
     })
 }
 
@@ -231,6 +232,7 @@ fn abort(request: &v1::AbortRequest) -> Result<Release, Malformed> {
         boot_id: optional_name("boot_id", &request.boot_id)?,
         previous: Vec::new(),
         answers: parse::each("answers", &request.answers, MAX_SLOTS, probe_answer)?,
+        was_alone: false,
     })
 }
 

@@ -28,19 +28,7 @@ pub enum RecordError {
 /// Encodes a record.
 pub fn encode(record: &Record) -> Vec<u8> {
     match record {
-        Record::Cluster(cluster) => storage::ClusterRecord {
-            cluster_id: cluster.cluster_id.clone(),
-            incarnation: cluster.incarnation.clone(),
-            clock_ns: cluster.clock.0,
-            revision: Some(view::revision(cluster.revision)),
-            version: cluster.version,
-            recovering: cluster.recovering.map(view::revision),
-            widened: cluster.widened.map(view::revision),
-            last_loss: cluster.last_loss.map(view::revision),
-            basis: cluster.basis.as_deref().map(view::basis),
-            closed: cluster.is_closed,
-        }
-        .encode_to_vec(),
+        Record::Cluster(cluster) => cluster_record(cluster).encode_to_vec(),
         Record::Pool(pool) => storage::PoolRecord {
             spec: Some(view::pool_spec(&pool.spec)),
             created: Some(view::revision(pool.created)),
@@ -57,6 +45,9 @@ pub fn encode(record: &Record) -> Vec<u8> {
         .encode_to_vec(),
         Record::Cursor(address) => {
             storage::CursorRecord { last: address_bytes(*address) }.encode_to_vec()
+        }
+        Record::Vacated(last) => {
+            storage::VacatedRecord { last: address_bytes(*last) }.encode_to_vec()
         }
         Record::Allocation(allocation) => {
             storage::AllocationRecord { packed: allocation.as_bytes().to_vec() }.encode_to_vec()
@@ -78,7 +69,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             attachment: Some(view::attachment(&cooling.attachment)),
             pod_uid: cooling.waiter.stored().to_owned(),
             rank: cooling.rank as u32,
-            has_answered: cooling.has_answered,
+            may_be_used: cooling.may_be_used,
         }
         .encode_to_vec(),
         Record::Handover(record) => storage::HandoverRecord {
@@ -127,6 +118,9 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
         Key::Cursor(_) => {
             Record::Cursor(address_of("last", &storage::CursorRecord::decode(bytes)?.last)?)
         }
+        Key::Vacated(_) => {
+            Record::Vacated(address_of("last", &storage::VacatedRecord::decode(bytes)?.last)?)
+        }
         Key::Allocation(_) => Record::Allocation(allocation(bytes)?),
         Key::Fence(_) => {
             let record = storage::FenceRecord::decode(bytes)?;
@@ -174,6 +168,21 @@ fn responder(message: &v1::Responder) -> Result<Responder, Malformed> {
         found_by: parse::node("responder.found_by", &message.found_by)?,
         wall_ms: message.wall_ms,
     })
+}
+
+fn cluster_record(cluster: &Cluster) -> storage::ClusterRecord {
+    storage::ClusterRecord {
+        cluster_id: cluster.cluster_id.clone(),
+        incarnation: cluster.incarnation.clone(),
+        clock_ns: cluster.clock.0,
+        revision: Some(view::revision(cluster.revision)),
+        version: cluster.version,
+        recovering: cluster.recovering.map(view::revision),
+        widened: cluster.widened.map(view::revision),
+        last_loss: cluster.last_loss.map(view::revision),
+        basis: cluster.basis.as_deref().map(view::basis),
+        closed: cluster.is_closed,
+    }
 }
 
 fn decode_pool(bytes: &[u8]) -> Result<Pool, RecordError> {
@@ -253,7 +262,7 @@ fn decode_cooling(bytes: &[u8]) -> Result<Cooling, RecordError> {
     let record = storage::CoolingRecord::decode(bytes)?;
     let rank = Rank::ALL.into_iter().find(|rank| *rank as u32 == record.rank);
     Ok(Cooling {
-        has_answered: record.has_answered,
+        may_be_used: record.may_be_used,
         released: ClusterTime(record.released_ns),
         until: ClusterTime(record.until_ns),
         attachment: parse::attachment("attachment", &record.attachment)?,

@@ -104,6 +104,7 @@ pub(super) fn record(key: &Key) -> Vec<u8> {
         Key::Revocation(subject) => out.byte(10).text(subject),
         Key::Registration(name) => out.byte(11).text(name),
         Key::Labels(node) => out.byte(12).node(node),
+        Key::Vacated(first) => out.byte(13).address(&first.space, first.address),
     };
     out.0
 }
@@ -133,6 +134,7 @@ pub fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
             10 => Key::Revocation(input.text()?),
             11 => Key::Registration(input.text()?),
             12 => Key::Labels(input.node()?),
+            13 => Key::Vacated(input.address()?),
             _ => return None,
         })
     };

@@ -52,6 +52,7 @@ fn key() -> impl Strategy<Value = Key> {
         address().prop_map(Key::Cooling),
         address().prop_map(Key::Reservation),
         address().prop_map(Key::Handover),
+        address().prop_map(Key::Vacated),
         attachment().prop_map(|a| Key::Enrolment(a.node)),
         text().prop_map(Key::Revocation),
         text().prop_map(Key::Registration),

@@ -53,6 +53,9 @@ pub(crate) fn of_write(write: &Write) -> u128 {
             one.as_ref().map(|one| bytes.tag(11).text(key).registration(one))
         }
         Write::Labels(key, one) => one.as_ref().map(|one| bytes.tag(12).node_key(key).labels(one)),
+        Write::Vacated(first, last) => {
+            last.map(|last| bytes.tag(13).address_key(first).address(last))
+        }
     }
     .is_some();
     if there { xxh3_128(&bytes.0) } else { 0 }
@@ -453,9 +456,9 @@ impl Bytes {
     }
 
     fn cooling(&mut self, cooling: &Cooling) -> &mut Bytes {
-        let Cooling { released, until, attachment, waiter, rank, has_answered } = cooling;
+        let Cooling { released, until, attachment, waiter, rank, may_be_used } = cooling;
         self.time(*released).time(*until).attachment(attachment).text(waiter.stored());
-        if *has_answered {
+        if *may_be_used {
             self.tag(u8::MAX);
         }
         if *rank == Rank::Unproven { self } else { self.tag(*rank as u8) }

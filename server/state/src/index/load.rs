@@ -75,6 +75,12 @@ impl State {
                 Write::Registration(key, Some(one))
             }
             (Key::Labels(key), Record::Labels(labels)) => Write::Labels(key, Some(labels)),
+            (Key::Vacated(first), Record::Vacated(last)) => {
+                if Family::of(first.address) != Family::of(last) || first.address > last {
+                    return Err(Corrupt::Contradiction(Box::new(Key::Vacated(first))));
+                }
+                Write::Vacated(first, Some(last))
+            }
             (key, _) => return Err(Corrupt::WrongKind(Box::new(key))),
         };
         self.write(write);

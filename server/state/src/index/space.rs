@@ -376,7 +376,7 @@ impl FamilyIndex {
             self.cidrs.change_over(self.family, number, |cidr| {
                 cidr.cooling.insert((new.rank, new.released, number));
             });
-            if !new.has_answered {
+            if !new.may_be_used {
                 self.by_attachment.insert((hash(&new.attachment), number));
             }
             if let Some(pod) = pod_interface(new) {

@@ -38,6 +38,8 @@ pub struct State {
     pub(crate) spaces: BTreeMap<String, Space>,
     /// When cooling addresses become free.
     pub(crate) cooling_ends: BTreeSet<(ClusterTime, AddressKey)>,
+    /// The first and the last address of each interval of vacated addresses.
+    pub(crate) vacated: BTreeMap<AddressKey, IpAddr>,
 }
 
 impl State {
@@ -70,6 +72,11 @@ impl State {
     /// Whether the state is at a version that still made this decision. That happens only in the replay of an old log.
     pub(crate) fn replays(&self, old: Old) -> bool {
         self.cluster.version < old.ended_in()
+    }
+
+    /// Whether the rules of this release apply. Until `quoratectl cluster upgrade`, it decides as the last release does.
+    pub(crate) fn has_version_5(&self) -> bool {
+        self.cluster.version >= 5
     }
 }
 

@@ -49,6 +49,8 @@ pub enum Record {
     Registration(Arc<Registration>),
     /// Content of [`Key::Labels`].
     Labels(Arc<Labels>),
+    /// Content of [`Key::Vacated`].
+    Vacated(IpAddr),
 }
 
 /// New content of one record, `None` to delete it.
@@ -66,6 +68,7 @@ pub(crate) enum Write {
     Revocation(String, Option<Arc<Revocation>>),
     Registration(String, Option<Arc<Registration>>),
     Labels(NodeKey, Option<Arc<Labels>>),
+    Vacated(AddressKey, Option<IpAddr>),
 }
 
 impl Write {
@@ -85,6 +88,7 @@ impl Write {
                 (Key::Registration(key), new.map(Record::Registration))
             }
             Write::Labels(key, new) => (Key::Labels(key), new.map(Record::Labels)),
+            Write::Vacated(key, new) => (Key::Vacated(key), new.map(Record::Vacated)),
         }
     }
 }

@@ -12,6 +12,11 @@ pub(crate) fn returning(pod: &Pod) -> Option<Identity<'_>> {
     (identity.returns() && !pod.namespace.is_empty()).then_some(identity)
 }
 
+/// Whether it is a launcher pod whose name does not tell its virtual machine.
+pub(crate) fn is_of_unknown_vm(pod: &Pod) -> bool {
+    Identity::of(&pod.name, pod.identity.as_deref()).origin == Origin::CutName
+}
+
 /// A virtual machine. Its allocations may have an address in common without a conflict.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Vm {

@@ -84,6 +84,10 @@ impl State {
                 let old = set(&mut self.labels, &key, new);
                 Write::Labels(key, old)
             }
+            Write::Vacated(key, new) => {
+                let old = set(&mut self.vacated, &key, new);
+                Write::Vacated(key, old)
+            }
         };
         self.sum = self.sum.wrapping_add(added).wrapping_sub(digest::of_write(&undo));
         undo

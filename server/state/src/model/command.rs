@@ -288,6 +288,8 @@ pub struct Release {
     pub previous: Vec<IpAddr>,
     /// The addresses of the ADD that another device uses (abort only).
     pub answers: Vec<ProbeAnswer>,
+    /// The node knew that no other device had the addresses when the pod got them (DEL only).
+    pub was_alone: bool,
 }
 
 /// A device has answered the plugin's probe for an address.

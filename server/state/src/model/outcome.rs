@@ -33,6 +33,8 @@ pub enum Done {
         fresh: bool,
         /// One for each address of its interface.
         sources: Vec<AddressSource>,
+        /// All of them are vacated, so the pod needs no probe.
+        is_vacated: bool,
     },
     /// The release is committed. The attachment no longer has these addresses.
     Released(Vec<IpAddr>),

@@ -45,6 +45,8 @@ pub enum Key {
     /// The [`Labels`](crate::model::placement::Labels) of a node.
     /// They are not in its [`Node`] record, for which a recovery would wait.
     Labels(NodeKey),
+    /// The last address of an interval of vacated addresses, by its first one.
+    Vacated(AddressKey),
 }
 
 /// Facts about the whole cluster.
@@ -317,8 +319,9 @@ pub struct Cooling {
     pub waiter: Waiter,
     /// How much depends on it.
     pub rank: Rank,
-    /// A device has answered a probe for it, and it was not reserved. It then cools down for as long as one that waits.
-    pub has_answered: bool,
+    /// Something may still use it: a device has answered a probe, or the pod's node was not the one to release it. It then
+    /// cools down for as long as one that waits, and so is assigned last.
+    pub may_be_used: bool,
 }
 
 /// Who gets a cooling address back, apart from the attachment that had it.

@@ -71,6 +71,7 @@ impl State {
             access,
             spaces,
             cooling_ends,
+            vacated,
         } = &rebuilt;
         let same = [
             ("cluster", *cluster == self.cluster),
@@ -86,6 +87,7 @@ impl State {
             ("access", *access == self.access),
             ("spaces", *spaces == self.spaces),
             ("cooling_ends", *cooling_ends == self.cooling_ends),
+            ("vacated", *vacated == self.vacated),
         ];
         match same.iter().find(|(_, same)| !same) {
             Some((index, _)) => Err(Broken::Index(index)),

@@ -91,6 +91,9 @@ impl State {
         let labels = self.labels.iter();
         let labels =
             labels.map(|(key, one)| (Key::Labels(key.clone()), Record::Labels(Arc::clone(one))));
+        let vacated = self.vacated.iter();
+        let vacated =
+            vacated.map(|(first, last)| (Key::Vacated(first.clone()), Record::Vacated(*last)));
         let named = cluster.into_iter().chain(pools).chain(cursors).chain(allocations);
         Box::new(
             named
@@ -100,7 +103,8 @@ impl State {
                 .chain(reservations)
                 .chain(handovers)
                 .chain(access)
-                .chain(labels),
+                .chain(labels)
+                .chain(vacated),
         )
     }
 

@@ -13,7 +13,8 @@ use crate::model::types::{AddressKey, ClusterTime, Revision, Stamp};
 /// Settings count as changed once in this time, so that the cluster clock in the newest backup is never far behind.
 const REFRESH_NS: u64 = 3_600 * 1_000_000_000;
 
-/// A state without what changes with each pod: allocations, fences, cursors, and the cool-downs that wait for no identity.
+/// A state without what changes with each pod: allocations, fences, cursors, vacated addresses, and the cool-downs that wait
+/// for no identity.
 #[derive(Debug)]
 pub struct Settings {
     cluster: Cluster,

@@ -4,7 +4,7 @@
 //! - `release`: DEL, fences, cool-downs and the retirement of nodes; `identity`: addresses that wait for a name.
 //! - `pools`: pools, reservations and labels; `subnets`: a subnet for each node.
 //! - `guests`: the addresses of virtual machines.
-//! - `probes`: addresses for which another device answers.
+//! - `probes`: addresses for which another device answers; `vacated`: those that need no probe.
 //! - `imports`: addresses from another plugin, and the ranges that are shared with it.
 //! - `access`: the certificates of nodes, and revocations.
 //! - `recovery`: what nodes report, and a cluster that has lost allocations which they still know.
@@ -29,3 +29,4 @@ mod reported;
 mod subnets;
 #[cfg(test)]
 mod tests;
+mod vacated;

@@ -26,14 +26,14 @@ impl State {
         let index = self.family_index(space, Family::of(address));
         let had_it = index.and_then(|it| it.cooling.get(&number(address))).is_some_and(|cooling| {
             // The pod's predecessor has had time to end, so another device answers. But on an unreported node it may run on.
-            let is_doubtful = cooling.has_answered
+            let is_doubtful = cooling.may_be_used
                 && !self.avoids_unreported()
                 && cooling.released.plus_ms(FORCED_REUSE_AFTER_MS) <= self.clock();
             let (identity, waiter) =
                 (self.returning_identity(attachment, pod), cooling.waiter.stored());
             let is_waiter = Some(waiter) == identity.as_deref()
                 || !waiter.is_empty() && waiter == self.usable_uid(pod);
-            is_waiter && !is_doubtful || cooling.attachment == *attachment && !cooling.has_answered
+            is_waiter && !is_doubtful || cooling.attachment == *attachment && !cooling.may_be_used
         });
         if had_it || requested.contains(&address) || self.reservation_of(space, address).is_some() {
             AddressSource::Own
@@ -93,6 +93,7 @@ impl Apply<'_> {
         planted!(IgnoresProbeAnswer => return);
         let (space, address) = (&answer.space, answer.address);
         let Some(held) = aborted.own().find(|held| held.is(space, address)) else { return };
+        self.forget_vacated_address(space, address);
         if self.state.owners_of(space, address).next().is_some() {
             return;
         }

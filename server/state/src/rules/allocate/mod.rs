@@ -99,7 +99,8 @@ impl Apply<'_> {
         let allocation = Arc::new(allocation);
         self.store(&allocation);
         let sources = self.state.sources(&allocation, Vec::new());
-        Done::Allocated { allocation, fresh: false, sources }
+        let is_vacated = self.state.is_vacated(&allocation);
+        Done::Allocated { allocation, fresh: false, sources, is_vacated }
     }
 
     /// Assigns the addresses of the pod interface's older sandbox, those of another launcher pod, or
@@ -163,10 +164,11 @@ impl Apply<'_> {
             self.event(EventKind::Allocated, &assigned.pool, address, &allocation);
         }
         if let Some(older) = passed {
-            self.cool_down_unowned(&older, None);
+            self.cool_down_unowned(&older, None, false);
         }
         let sources = self.state.sources(&allocation, picked);
-        Ok(Done::Allocated { allocation, fresh: true, sources })
+        let is_vacated = self.state.is_vacated(&allocation);
+        Ok(Done::Allocated { allocation, fresh: true, sources, is_vacated })
     }
 
     /// Assigns the picked addresses: ends their cool-down, and moves the cursors of sequential

@@ -146,7 +146,7 @@ impl Apply<'_> {
             }
         }
         let written = (size > 0).then(|| self.store_foreign(new, &added, routers));
-        replaced.iter().for_each(|old| self.cool_down_unowned(old, None));
+        replaced.iter().for_each(|old| self.cool_down_unowned(old, None, false));
         let written = written?;
         self.take_from_spares(&written);
         self.keep_for_found(&written.attachment, &written.pod);

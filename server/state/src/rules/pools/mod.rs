@@ -108,6 +108,7 @@ impl Apply<'_> {
         subnets.iter().for_each(|subnet| self.remove_pool(&subnet.spec.key));
         self.remove_pool(key);
         self.update_cool_downs(&old.spec);
+        self.forget_vacated(&key.space, Span::of_net(old.spec.cidr));
         Ok(Done::PoolDeleted)
     }
 

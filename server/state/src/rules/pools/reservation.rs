@@ -58,6 +58,11 @@ impl Apply<'_> {
     }
 
     pub(crate) fn remove_reservation(&mut self, space: &str, first: IpAddr) {
+        // It may have been there for a device.
+        if let Some(reserved) = self.state.reservation_of(space, first) {
+            let (family, last) = (Family::of(first), number(reserved.spec.last));
+            self.forget_vacated(space, Span { family, first: number(first), last });
+        }
         let key = AddressKey { space: space.to_owned(), address: first };
         self.write(Write::Reservation(key, None));
     }

@@ -122,7 +122,7 @@ pub(crate) fn released_since<'a>(
     let cooling = index.into_iter().flat_map(move |index| index.cooling.range(first..=last));
     cooling.filter_map(move |(number, it)| {
         let cool_down_ms = state.cool_down_ms(space, family.address(*number), state.waits_for(it));
-        (!it.has_answered && it.released.plus_ms(cool_down_ms) <= now).then_some(*number)
+        (!it.may_be_used && it.released.plus_ms(cool_down_ms) <= now).then_some(*number)
     })
 }
 

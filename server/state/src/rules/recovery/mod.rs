@@ -111,6 +111,7 @@ impl Apply<'_> {
             self.state.cluster.last_loss = self.state.cluster.recovering;
             self.forget_earlier_avoidance();
         }
+        self.forget_all_vacated();
         self.keep_after_recovery();
         self.settle_all_subnets();
         (self.state.cluster.recovering, self.state.cluster.basis) = (None, None);

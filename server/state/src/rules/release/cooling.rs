@@ -43,12 +43,12 @@ impl Apply<'_> {
     /// Lets an address cool down that was just released. One that was only kept waits for no pod: a
     /// virtual machine starts again with the address of its last launcher pod. But in a recovery,
     /// that machine may have a launcher pod which is not known yet.
-    pub(crate) fn cool_down(&mut self, held: &Assigned, owner: &Allocation, has_answered: bool) {
+    pub(crate) fn cool_down(&mut self, held: &Assigned, owner: &Allocation, may_be_used: bool) {
         let (space, address) = (held.pool.space.as_str(), held.address.addr());
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
         let identity = identity.filter(|_| held.kept.is_none() || self.state.is_recovering());
         let cool_down_ms =
-            self.state.record_life_ms(space, address, identity.as_deref(), has_answered);
+            self.state.record_life_ms(space, address, identity.as_deref(), may_be_used);
         if self.now().plus_ms(cool_down_ms) <= self.now() {
             return;
         }
@@ -56,7 +56,7 @@ impl Apply<'_> {
             |name: &String| self.after_last_release(space, address, name, &owner.attachment);
         let released = identity.as_ref().and_then(after).unwrap_or_default().max(self.now());
         let cooling = Cooling {
-            has_answered,
+            may_be_used,
             released,
             until: released.plus_ms(cool_down_ms),
             attachment: owner.attachment.clone(),
@@ -134,7 +134,7 @@ impl Apply<'_> {
                 space,
                 address,
                 self.state.waits_for(&old),
-                old.has_answered,
+                old.may_be_used,
             );
             let until = old.released.plus_ms(cool_down_ms);
             let key = AddressKey { space: space.to_owned(), address };
@@ -197,16 +197,16 @@ impl State {
     }
 
     /// How long the record of a cool-down stays. While a node is unreported that is longer than the cool-down, because
-    /// the record is what tells a released address from a gap. It is also longer if a device has answered for the address,
+    /// the record is what tells a released address from a gap. It is also longer if something may still use the address,
     /// which would otherwise soon be the first free one again.
     fn record_life_ms(
         &self,
         space: &str,
         address: IpAddr,
         identity: Option<&str>,
-        has_answered: bool,
+        may_be_used: bool,
     ) -> u64 {
-        let is_longer = (has_answered || self.avoids_unreported())
+        let is_longer = (may_be_used || self.avoids_unreported())
             && !self.pools_of_address(space, address).is_empty();
         self.cool_down_ms(space, address, identity).max(if is_longer { WAIT_MS } else { 0 })
     }

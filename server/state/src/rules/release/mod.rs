@@ -10,6 +10,7 @@ use std::sync::Arc;
 use quorate_bugs::planted;
 
 use crate::index::stored::Write;
+use crate::index::vm::is_of_unknown_vm;
 use crate::model::command::{Collect, Release, ReportedAddress};
 use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::model::record::{Allocation, Assigned, Fence, is_same_address};
@@ -39,6 +40,9 @@ impl Apply<'_> {
         };
         let mut released = Vec::new();
         for allocation in found.iter().filter(|allocation| allocation.latest <= stamp) {
+            if release.was_alone {
+                self.vacate(allocation);
+            }
             released.extend(self.end(allocation, EventKind::Released));
             if allocation.attachment != *attachment {
                 self.fence(&allocation.attachment, stamp);
@@ -88,7 +92,7 @@ impl Apply<'_> {
         let found =
             found.filter(|found| found.revision == revision && found.addresses.iter().any(is_it));
         let found = found.ok_or(Refusal::OwnerChanged(place.address))?;
-        let released = self.end(&found, EventKind::Released);
+        let released = self.end_unseen(&found, EventKind::Released);
         // Not a later stamp: the fence becomes the floor of a node that may be alive.
         self.fence_forced(attachment, found.latest);
         Ok(Done::Released(released))
@@ -123,9 +127,29 @@ impl Apply<'_> {
     /// Ends an allocation, and returns the addresses of its interface. They start to cool down, unless
     /// they have another owner or pass to another launcher pod.
     pub(crate) fn end(&mut self, allocation: &Allocation, kind: EventKind) -> Vec<IpAddr> {
+        // Its guest may have migrated, and nothing tells to which launcher pod.
+        let may_be_used = is_of_unknown_vm(&allocation.pod);
+        self.end_as(allocation, kind, may_be_used)
+    }
+
+    /// The same if somebody else than its node ends it, so that nobody has seen its pod end.
+    pub(crate) fn end_unseen(&mut self, allocation: &Allocation, kind: EventKind) -> Vec<IpAddr> {
+        self.end_as(allocation, kind, true)
+    }
+
+    fn end_as(
+        &mut self,
+        allocation: &Allocation,
+        kind: EventKind,
+        may_be_used: bool,
+    ) -> Vec<IpAddr> {
         let allocation = self.disown(allocation, kind);
         planted!(ReleasesShared => self.end_namesakes(&allocation.attachment, &allocation.pod, true));
-        self.cool_down_unowned(&allocation, None);
+        let may_be_used = may_be_used && self.state.has_version_5();
+        for held in allocation.addresses.iter().filter(|_| may_be_used) {
+            self.forget_vacated_address(&held.pool.space, held.address.addr());
+        }
+        self.cool_down_unowned(&allocation, None, may_be_used);
         allocation.own().map(|assigned| assigned.address.addr()).collect()
     }
 
@@ -135,6 +159,7 @@ impl Apply<'_> {
         &mut self,
         allocation: &Allocation,
         reported: Option<&ReportedAddress>,
+        may_be_used: bool,
     ) {
         for held in &allocation.addresses {
             let has_owner =
@@ -144,7 +169,7 @@ impl Apply<'_> {
             let waits = self.state.is_recovering() && !has_owner;
             let has_passed = !is_reported && !waits && self.bequeath(allocation, held);
             if !has_owner && !has_passed {
-                self.cool_down(held, allocation, false);
+                self.cool_down(held, allocation, may_be_used);
             }
         }
     }

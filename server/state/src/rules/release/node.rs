@@ -73,7 +73,7 @@ impl Apply<'_> {
         }
         self.write(Write::Node(node.clone(), Some(ended)));
         for allocation in &dead {
-            self.end(allocation, EventKind::Retired);
+            self.end_unseen(allocation, EventKind::Retired);
         }
         // The next node of this name may stand in another rack.
         if machine_id.is_none() {

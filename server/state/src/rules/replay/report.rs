@@ -190,7 +190,7 @@ impl Apply<'_> {
         }
         for rival in unreported {
             let rival = self.disown(&rival, EventKind::Collected);
-            self.cool_down_unowned(&rival, Some(reported));
+            self.cool_down_unowned(&rival, Some(reported), false);
         }
         if !winners.is_empty() {
             return Adoption::Conflict;

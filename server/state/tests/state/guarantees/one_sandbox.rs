@@ -67,6 +67,7 @@ fn judge(scene: &Scene<'_>) {
                 boot_id: ask.boot_id.clone(),
                 previous: Vec::new(),
                 answers: Vec::new(),
+                was_alone: false,
             });
             let (outcome, _) = later.apply(&del, scene.at);
             assert!(outcome.is_ok(), "the old sandbox's DEL fails: {outcome:?}");

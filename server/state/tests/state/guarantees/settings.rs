@@ -18,6 +18,7 @@ fn expected(state: &State) -> Vec<(Key, Record)> {
         | Record::Allocation(_)
         | Record::Fence(_)
         | Record::Cursor(_)
+        | Record::Vacated(_)
         | Record::Node(_) => false,
         Record::Cooling(cooling) => state.waits_for(cooling).is_some(),
         Record::Pool(pool) => {

@@ -185,8 +185,8 @@ fn resting(state: &State, model: &Model) {
             "{address}"
         );
         assert_eq!(
-            (cooling.rank, cooling.has_answered),
-            (resting.rank, resting.has_answered),
+            (cooling.rank, cooling.may_be_used),
+            (resting.rank, resting.may_be_used),
             "{address}"
         );
         assert_eq!(state.waits_for(cooling), resting.waits_for, "{address}");
@@ -223,8 +223,26 @@ fn pools(state: &State, model: &Model) {
     super::search::check(state, model);
     let mut cursors = BTreeMap::new();
     for (key, record) in state.records() {
-        if let (Key::Cursor(key), Record::Cursor(address)) = (key, record) {
-            cursors.insert(key, address);
+        match (key, record) {
+            (Key::Cursor(key), Record::Cursor(address)) => drop(cursors.insert(key, address)),
+            (Key::Vacated(AddressKey { space, address: first }), Record::Vacated(last)) => {
+                let hosts = match (first, last) {
+                    (IpAddr::V4(first), IpAddr::V4(last)) => {
+                        Vec::from_iter((first..=last).map(IpAddr::V4))
+                    }
+                    (IpAddr::V6(first), IpAddr::V6(last)) => {
+                        Vec::from_iter((first..=last).map(IpAddr::V6))
+                    }
+                    _ => panic!("{first}-{last}"),
+                };
+                for address in hosts {
+                    assert!(
+                        model.vacated.contains(&(space.clone(), address)),
+                        "{address} is not vacated"
+                    );
+                }
+            }
+            _ => {}
         }
     }
     for (key, pool) in &model.pools {

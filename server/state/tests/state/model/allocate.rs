@@ -391,7 +391,7 @@ impl Model {
             let own_pod = !ask.pod.uid.is_empty()
                 && resting.pod_uid == ask.pod.uid
                 && resting.attachment.ifname == ask.attachment.ifname;
-            (own_pod || resting.attachment == ask.attachment && !resting.has_answered)
+            (own_pod || resting.attachment == ask.attachment && !resting.may_be_used)
                 && self.could_have(request, space, address)
         })
     }

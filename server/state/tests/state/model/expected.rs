@@ -73,7 +73,7 @@ fn sorted<T: Clone + Ord>(all: &[T]) -> Vec<T> {
 impl From<&Done> for Expected {
     fn from(done: &Done) -> Expected {
         match done {
-            Done::Allocated { allocation, fresh, sources } => Expected::Allocated {
+            Done::Allocated { allocation, fresh, sources, .. } => Expected::Allocated {
                 addresses: allocation.own().map(|a| a.address.addr()).collect(),
                 fresh: *fresh,
                 sources: sources.clone(),

@@ -96,7 +96,7 @@ pub(crate) struct Resting {
     pub(crate) waits_for: Option<&'static str>,
     pub(crate) rank: Rank,
     /// A device has answered for it.
-    pub(crate) has_answered: bool,
+    pub(crate) may_be_used: bool,
 }
 
 /// A node's epoch and floor, its last seen boot with that boot's first epoch, the highest epoch
@@ -166,6 +166,8 @@ pub(crate) struct Model {
     pub(crate) nodes: BTreeMap<NodeKey, NodeFacts>,
     pub(crate) labels: BTreeMap<NodeKey, Labels>,
     pub(crate) reservations: Vec<ReservationSpec>,
+    /// The addresses that may count as vacated. The state may forget more.
+    pub(crate) vacated: BTreeSet<(String, IpAddr)>,
 }
 
 impl Model {
@@ -288,7 +290,7 @@ impl Model {
             .map(|pool| pool.spec.cool_down_ms)
             .max();
         let ms = match longest.unwrap_or(0) {
-            _ if resting.has_answered && longest.is_some() => WAIT_MS,
+            _ if resting.may_be_used && longest.is_some() => WAIT_MS,
             0 => return 0,
             _ if resting.waits_for.is_some() => WAIT_MS,
             cool_down_ms => cool_down_ms,

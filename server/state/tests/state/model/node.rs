@@ -38,7 +38,7 @@ impl Model {
             let latest = self.holdings[key].latest;
             let facts = self.nodes.get_mut(node).expect("just made");
             facts.floor = facts.floor.max(latest);
-            self.end(key);
+            self.end_as(key, true);
         }
         if machine.is_none() {
             self.labels.remove(node);

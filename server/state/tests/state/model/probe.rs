@@ -21,13 +21,10 @@ impl Model {
     pub(super) fn is_meant_for(&self, ask: &Allocate, space: &str, address: IpAddr) -> bool {
         let had_it = self.resting.get(&(space.to_owned(), address)).is_some_and(|rest| {
             let is_for_name = rest.waits_for.is_some() && rest.waits_for == returns_as(&ask.pod);
-            match rest.has_answered {
-                true => is_for_name && self.clock < rest.released + REUSE_AFTER_MS * NANOS_A_MS,
-                false => {
-                    is_for_name
-                        || rest.attachment == ask.attachment
-                        || !rest.pod_uid.is_empty() && rest.pod_uid == ask.pod.uid
-                }
+            let is_for_pod = is_for_name || !rest.pod_uid.is_empty() && rest.pod_uid == ask.pod.uid;
+            match rest.may_be_used {
+                true => is_for_pod && self.clock < rest.released + REUSE_AFTER_MS * NANOS_A_MS,
+                false => is_for_pod || rest.attachment == ask.attachment,
             }
         });
         had_it || ask.requested.contains(&address) || self.reservation(space, address).is_some()
@@ -52,6 +49,7 @@ impl Model {
         let ProbeAnswer { space, address, mac, is_new, .. } = answer.clone();
         let Some(given) = aborted.own().find(|it| it.is(&space, address)) else { return };
         let stays_with_name = !is_new && returns_as(&aborted.pod).is_some();
+        self.vacated.remove(&(space.clone(), address));
         if self.owner(&space, address).is_some() {
             return;
         }

@@ -29,6 +29,8 @@ impl Model {
         let mut freed = Vec::new();
         for key in found {
             if self.holdings[&key].latest <= ask.stamp {
+                let own = self.holdings[&key].own().filter(|_| ask.was_alone && self.version >= 5);
+                self.vacated.extend(own.map(|given| (given.pool.space.clone(), given.address)));
                 freed.extend(self.end(&key));
                 self.fence(&key, ask.stamp);
             }
@@ -94,15 +96,24 @@ impl Model {
             return Err(Kind::RevisionMismatch);
         }
         self.fence(key, self.holdings[key].latest);
-        let mut freed = self.end(key);
+        let mut freed = self.end_as(key, true);
         freed.sort_unstable();
         Ok(Expected::Released(freed))
     }
 
     /// Ends an attachment, and returns the addresses of its interface.
     pub(super) fn end(&mut self, key: &AttachmentKey) -> Vec<std::net::IpAddr> {
+        self.end_as(key, false)
+    }
+
+    /// The same, also if its pod may still run.
+    pub(super) fn end_as(
+        &mut self,
+        key: &AttachmentKey,
+        may_be_used: bool,
+    ) -> Vec<std::net::IpAddr> {
         let holding = self.holdings.remove(key).expect("only what is held is ended");
-        self.give_up(key, &holding);
+        self.give_up_as(key, &holding, may_be_used && self.version >= 5);
         holding.own().map(|given| given.address).collect()
     }
 
@@ -111,14 +122,12 @@ impl Model {
         self.give_up_as(key, holding, false);
     }
 
-    /// The same, also for addresses for which a device has answered.
-    pub(super) fn give_up_as(
-        &mut self,
-        key: &AttachmentKey,
-        holding: &Holding,
-        has_answered: bool,
-    ) {
+    /// The same, also for addresses that something may still use.
+    pub(super) fn give_up_as(&mut self, key: &AttachmentKey, holding: &Holding, may_be_used: bool) {
         for given in &holding.given {
+            if may_be_used {
+                self.vacated.remove(&(given.pool.space.clone(), given.address));
+            }
             if self.owner(&given.pool.space, given.address).is_some()
                 || self.pass_on(key, holding, given)
             {
@@ -151,7 +160,7 @@ impl Model {
                     },
                     waits_for,
                     rank,
-                    has_answered,
+                    may_be_used,
                 },
             );
             if self.rests_until(&given.pool.space, given.address) <= self.clock {

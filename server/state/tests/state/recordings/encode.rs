@@ -157,7 +157,8 @@ fn release(end: &Release) -> v1::ReleaseRequest {
         stamp: view::stamp(end.stamp),
         spooled: end.spooled,
         boot_id: &end.boot_id,
-        previous: texts(&end.previous)
+        previous: texts(&end.previous),
+        was_alone: end.was_alone
     })
 }
 

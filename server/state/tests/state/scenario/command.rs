@@ -318,7 +318,7 @@ impl Runner {
     }
 
     fn release(&self, words: &Words<'_>) -> Result<Release, String> {
-        words.only(&[&WHO[..], &["spooled", "boot", "previous"]].concat())?;
+        words.only(&[&WHO[..], &["spooled", "boot", "previous", "alone"]].concat())?;
         let stamp = self.stamp(words)?;
         let previous = words.text("previous").unwrap_or_default();
         let previous = previous.split(',').filter(|text| !text.is_empty());
@@ -330,6 +330,7 @@ impl Runner {
             boot_id: boot(words, stamp),
             previous: previous.map_err(|error| format!("previous: {error}"))?,
             answers: Vec::new(),
+            was_alone: words.has("alone"),
         })
     }
 

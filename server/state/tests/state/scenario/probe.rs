@@ -16,12 +16,12 @@ impl Runner {
         let command = self.allocate(&words.without(&["answers", "mac"]))?;
         let (outcome, changes) = self.state.apply_on_tape(&command, self.at());
         let mut text = show::outcome(&outcome, &changes);
-        let (Command::Allocate(add), Ok(Done::Allocated { allocation, sources, .. })) =
+        let (Command::Allocate(add), Ok(Done::Allocated { allocation, sources, is_vacated, .. })) =
             (command, outcome)
         else {
             return Ok(text);
         };
-        text += &format!(" {sources:?}");
+        text += &format!(" {sources:?}{}", if is_vacated { ", vacated" } else { "" });
         let [.., high, low] = parse::<u32>(&words.text_or("mac", "1"))?.to_be_bytes();
         let answering = words.text_or("answers", "");
         let mut answers = Vec::new();

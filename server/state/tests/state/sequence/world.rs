@@ -143,7 +143,7 @@ impl World {
             attachment.network = format!("lan{network}");
         }
         let end = self.end(attachment, stamp);
-        Some(Command::Release(Release { previous, ..end }))
+        Some(Command::Release(Release { previous, was_alone: !earlier.is_multiple_of(4), ..end }))
     }
 
     fn release_address(&self, earlier: usize, state: &State) -> Option<Command> {
