@@ -296,8 +296,15 @@ async fn send(session: &mut Session, entry: Entry, deadline: Instant) -> Result<
     let released = match entry.call {
         PendingCall::Release => {
             let previous = entry.previous;
-            let request =
-                v1::ReleaseRequest { caller: None, attachment, stamp, spooled, boot_id, previous };
+            let request = v1::ReleaseRequest {
+                caller: None,
+                attachment,
+                stamp,
+                spooled,
+                boot_id,
+                previous,
+                was_alone: false,
+            };
             session
                 .deliver_spooled(entry.stamp, first, deadline, async |client, stamp, left| {
                     let request = v1::ReleaseRequest { stamp: Some(stamp), ..request.clone() };

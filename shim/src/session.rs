@@ -194,6 +194,12 @@ impl Session {
         Ok(Stamp { epoch, boot_ns: self.boot_ns })
     }
 
+    /// Goes on with the lowest stamp that the abort of the present one has not fenced. A fresh reading of the clock could
+    /// overtake a DEL that has begun since this run did.
+    pub fn take_next_stamp(&mut self) {
+        self.boot_ns = self.boot_ns.saturating_add(1);
+    }
+
     /// Switches to a higher epoch that another run has started in this boot meanwhile. Returns whether there is one.
     pub fn follow_epoch(&mut self) -> bool {
         let Ok(Some((epoch, boot_id))) = epoch::recorded(&self.dir) else { return false };

@@ -268,10 +268,24 @@ impl Node {
     ///
     /// # Errors
     /// The configuration cannot be written.
-    pub fn plugin_with(&self, binary: PathBuf, network: &str, mut ipam: Value) -> Result<Plugin> {
+    pub fn plugin_with(&self, binary: PathBuf, network: &str, ipam: Value) -> Result<Plugin> {
+        self.plugin_under("bridge", binary, network, ipam)
+    }
+
+    /// The same under another main plugin than `bridge`.
+    ///
+    /// # Errors
+    /// The configuration cannot be written.
+    pub fn plugin_under(
+        &self,
+        main: &str,
+        binary: PathBuf,
+        network: &str,
+        mut ipam: Value,
+    ) -> Result<Plugin> {
         (ipam["type"], ipam["nodeFile"]) = (json!("quorate"), json!(self.node_file()));
         let config = json!({
-            "cniVersion": "1.0.0", "name": network, "type": "bridge", "ipam": ipam,
+            "cniVersion": "1.0.0", "name": network, "type": main, "ipam": ipam,
         });
         Plugin::new(binary, self.folder.join(format!("{network}.json")), &config)
     }

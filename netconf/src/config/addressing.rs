@@ -16,7 +16,7 @@
 //! | `routes`, `dns`, `resolvConf`, `addresses` | all | copied into the result |
 //! | `args.cni.ips`, `runtimeConfig.ips`, `CNI_ARGS` `IP` | all | requested addresses |
 //! | `identity`, `args.cni.identity`, `liveMigration` | Quorate | which pods get the same addresses |
-//! | `probe` | Quorate | whether the plugin asks the wire for the addresses |
+//! | `probe` | Quorate | when the plugin asks the wire for the addresses |
 //! | `lenient`, `wholePrefix`, `allowOffSubnetGateway`, `strict` | Quorate | which bounds and unknown keys are accepted |
 
 use std::collections::BTreeSet;

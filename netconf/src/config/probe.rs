@@ -1,4 +1,4 @@
-//! `probe`: whether the plugin asks the wire before a pod gets an address, and what it must know of the main plugin for that.
+//! `probe`: when the plugin asks the wire before a pod gets an address, and what it must know of the main plugin for that.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::error::Error;
 use super::fields::Fields;
 use super::remark::Remark;
 
-/// How long `"probe": true` waits for an answer.
+/// How long a probe waits for an answer, unless `probe` is a number.
 const DEFAULT_WAIT: Duration = Duration::from_millis(100);
 /// The range of `probe` as a number. Twice the longest wait fits into the default time limit of an ADD.
 const WAITS_MS: RangeInclusive<u64> = 50..=4_000;
@@ -17,10 +17,33 @@ const WAITS_MS: RangeInclusive<u64> = 50..=4_000;
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Probe {
-    /// How long it waits for an answer; `None` if the network does not probe.
-    pub wait: Option<Duration>,
+    /// Which addresses are probed.
+    pub when: When,
     /// The plugin that makes the interface.
     pub main_plugin: MainPlugin,
+}
+
+/// Which addresses a network probes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum When {
+    /// None.
+    Never,
+    /// Those that the cluster does not know to be free on the wire.
+    #[default]
+    Unknown,
+    /// All, and each probe waits this long.
+    Always(Duration),
+}
+
+impl When {
+    /// How long to wait for an answer; `None` if the addresses are not probed.
+    pub fn wait(self, is_vacated: bool) -> Option<Duration> {
+        match self {
+            When::Never => None,
+            When::Unknown => (!is_vacated).then_some(DEFAULT_WAIT),
+            When::Always(wait) => Some(wait),
+        }
+    }
 }
 
 /// The main plugins that need more than a probe on the pod's interface.
@@ -28,6 +51,8 @@ pub struct Probe {
 pub enum MainPlugin {
     /// Nobody hears what the kernel announces, because the port does not forward yet.
     Bridge,
+    /// `vlan` or `host-device`, which announce nothing.
+    Silent,
     /// The node never answers such a pod.
     Macvlan {
         /// The node's interface; empty if the configuration does not name it.
@@ -38,9 +63,16 @@ pub enum MainPlugin {
         /// As for `Macvlan`.
         master: String,
     },
-    /// Any other, also one whose master is in the pod.
+    /// Any other, also one whose master is in the pod. It may still change the interface's MAC address, as `ovs` does.
     #[default]
     Other,
+}
+
+impl MainPlugin {
+    /// Whether neighbours keep the MAC address of an earlier pod, unless this plugin announces the new one.
+    pub fn needs_announcement(&self) -> bool {
+        matches!(self, MainPlugin::Bridge | MainPlugin::Silent)
+    }
 }
 
 impl Probe {
@@ -51,9 +83,10 @@ impl Probe {
 
     /// Reads `ipam.probe`, and the keys of the main plugin beside `ipam`.
     pub(super) fn read(ipam: &mut Fields, top: &Fields) -> Result<Probe, Error> {
-        let wait = match ipam.take("probe") {
-            None | Some(Value::Bool(false)) => None,
-            Some(Value::Bool(true)) => Some(DEFAULT_WAIT),
+        let when = match ipam.take("probe") {
+            None => When::Unknown,
+            Some(Value::Bool(false)) => When::Never,
+            Some(Value::Bool(true)) => When::Always(DEFAULT_WAIT),
             Some(other) => {
                 let (least, most) = (WAITS_MS.start(), WAITS_MS.end());
                 let quotes = if other.is_string() { ", without quotes" } else { "" };
@@ -61,7 +94,7 @@ impl Probe {
                     format!("write true, false, or {least} to {most} milliseconds{quotes}");
                 let text = other.as_str().map_or_else(|| other.to_string(), str::to_owned);
                 let ms = other.as_u64().filter(|ms| WAITS_MS.contains(ms));
-                Some(Duration::from_millis(
+                When::Always(Duration::from_millis(
                     ms.ok_or_else(|| Error::invalid(ipam.name("probe"), text, problem))?,
                 ))
             }
@@ -70,16 +103,18 @@ impl Probe {
         let main_plugin = match text(top, "type") {
             _ if top.get("linkInContainer") == Some(&Value::Bool(true)) => MainPlugin::Other,
             "bridge" => MainPlugin::Bridge,
+            "vlan" | "host-device" => MainPlugin::Silent,
             "macvlan" => MainPlugin::Macvlan { master },
             "ipvlan" => MainPlugin::Ipvlan { master },
             _ => MainPlugin::Other,
         };
-        Ok(Probe { wait, main_plugin })
+        Ok(Probe { when, main_plugin })
     }
 
-    /// A warning if the configuration shows that every probe will be skipped.
+    /// A warning if the configuration asks for probes, and shows that each will be skipped.
     pub(super) fn warning(&self, top: &Fields, add_timeout: Option<Duration>) -> Option<Remark> {
-        let needed = Probe::time_needed(self.wait?);
+        let When::Always(wait) = self.when else { return None };
+        let needed = Probe::time_needed(wait);
         let why = match (text(top, "type"), text(top, "mode")) {
             ("ptp", _) => "ptp makes the interface only after the pod has its address".to_owned(),
             ("ipvlan", "l3" | "l3s") => "ipvlan sends no ARP in this mode".to_owned(),
@@ -118,14 +153,15 @@ mod tests {
 
     #[test]
     fn the_key_is_a_flag_or_a_time() {
-        for (value, ms) in [
-            (json!(null), None),
-            (json!(false), None),
-            (json!(true), Some(100)),
-            (json!(500), Some(500)),
+        for (value, of_unknown, of_vacated) in [
+            (json!(null), Some(100), None),
+            (json!(false), None, None),
+            (json!(true), Some(100), Some(100)),
+            (json!(500), Some(500), Some(500)),
         ] {
             let (probe, problems) = read(json!({}), json!({"probe": value}));
-            assert_eq!((probe.wait, problems.as_str()), (ms.map(Duration::from_millis), ""));
+            let waits = [false, true].map(|it| probe.when.wait(it).map(|wait| wait.as_millis()));
+            assert_eq!((waits, problems.as_str()), ([of_unknown, of_vacated], ""));
         }
         for value in [
             json!("true"),

@@ -12,6 +12,7 @@ use crate::addresses::Span;
 use crate::cni::Version;
 use crate::cni::result::{AddResult, Dns};
 use crate::config::address::{parse_cidr, parse_ip};
+use crate::config::probe::When;
 use crate::config::range::Rules;
 use crate::config::{Addressing, Network, settings, usable};
 
@@ -30,8 +31,8 @@ pub struct Plan {
     pub identity: crate::config::identity::Configured,
     /// `liveMigration`.
     pub live_migration: bool,
-    /// How long a probe waits, if the network has `probe`.
-    pub probe: Option<Duration>,
+    /// `probe`.
+    pub probe: When,
     /// Time limit of an ADD, if configured.
     pub add: Option<Duration>,
     /// Time limit of a DEL, if configured.
@@ -104,7 +105,7 @@ impl Plan {
             requested: addressing.requested,
             identity: addressing.identity,
             live_migration: addressing.live_migration,
-            probe: addressing.probe.wait,
+            probe: addressing.probe.when,
             add: network.add_timeout,
             del: network.del_timeout,
             node_file: network
@@ -165,7 +166,8 @@ impl Plan {
             "requested": self.requested.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "identity": self.identity.of(""),
             "liveMigration": self.live_migration,
-            "probeMs": self.probe.and_then(|wait| u64::try_from(wait.as_millis()).ok()),
+            "probeMs": self.probe.wait(true).and_then(|wait| u64::try_from(wait.as_millis()).ok()),
+        "probesUnknown": self.probe != When::Never,
             "addTimeoutMs": u64::try_from(add).unwrap_or(u64::MAX),
             "delTimeoutMs": u64::try_from(del).unwrap_or(u64::MAX),
             "nodeFile": self.node_file,

@@ -5,6 +5,7 @@ use quorate_text::words::counted;
 use super::plan::{Choice, Plan, Slot};
 use super::pod::PodIdentity;
 use super::report::NetworkReport;
+use crate::config::probe::When;
 
 /// All reports and a summary line.
 pub fn of(reports: &[NetworkReport], skipped: &[String]) -> String {
@@ -87,12 +88,21 @@ fn describe(plan: &Plan, text: &mut String) {
     if !dns.domain.is_empty() {
         row(text, "domain", &dns.domain);
     }
-    if let Some(wait) = plan.probe {
-        row(
+    match plan.probe {
+        When::Unknown => {}
+        When::Never => row(
             text,
             "probe",
-            &format!("waits {} ms for a device that already uses an address", wait.as_millis()),
-        );
+            "never, so a pod can get the address of a device that is not reserved",
+        ),
+        When::Always(wait) => row(
+            text,
+            "probe",
+            &format!(
+                "in every ADD, waits {} ms for a device that already uses an address",
+                wait.as_millis()
+            ),
+        ),
     }
     let (add, del) = plan.timeouts_ms();
     let unless = |set: bool| if set { "" } else { " unless the node file sets another" };

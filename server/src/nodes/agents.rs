@@ -179,6 +179,7 @@ fn bounded(status: v1::AgentStatus) -> v1::AgentStatus {
         plugin_version: word(&status.plugin_version),
         certificate_problem: change::cut_to(status.certificate_problem.clone(), MAX_PROBLEM),
         dra_problem: change::cut_to(status.dra_problem.clone(), MAX_PROBLEM),
+        proxied_network: change::cut_to(status.proxied_network.clone(), MAX_PROBLEM),
         checked_incarnation: word(&status.checked_incarnation),
         kept: kept
             .into_iter()

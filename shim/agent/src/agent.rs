@@ -1,7 +1,7 @@
 //! State that the parts of a running agent share.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use quorate_proto::v1;
 use quorate_shim::clock::Instant;
 use quorate_shim::failure::ADDRESS_IN_USE;
 use quorate_shim::notice::Notice;
+use quorate_shim::probe::PROXY_ARP;
 use quorate_shim::statedir::StateDir;
 use tokio::sync::Notify;
 
@@ -19,6 +20,9 @@ use crate::health::Health;
 use crate::metrics::Metrics;
 use crate::nodefile::NodeFileWriter;
 use crate::settings::Run;
+
+/// How long the status names a network in which a router has answered for every address.
+const PROXY_IS_NEWS_FOR: Duration = Duration::from_secs(3600);
 
 /// Shared state of a running agent.
 #[derive(Debug)]
@@ -43,6 +47,8 @@ pub struct Agent {
     pub check_certificate: Notify,
     /// The node cannot enrol before the cluster is initialized and knows this Kubernetes cluster.
     pub awaits_set_up: AtomicBool,
+    /// Files of the ledger that the last report could not read.
+    pub unreadable_records: AtomicUsize,
     /// See `--deliver-interval`.
     pub deliver_interval: Duration,
     /// See `--delivery-patience`.
@@ -53,6 +59,8 @@ pub struct Agent {
     findings: Mutex<Option<(v1::Findings, Instant)>>,
     unrecorded: Mutex<Option<Vec<v1::AddressUser>>>,
     handovers_checked: Mutex<(Option<v1::Revision>, String)>,
+    /// The last network in which a router answered for every address, and when.
+    proxied: Mutex<Option<(String, Instant)>>,
     node_file: PathBuf,
     node_file_writer: Mutex<NodeFileWriter>,
 }
@@ -77,6 +85,8 @@ impl Agent {
             findings: Mutex::default(),
             unrecorded: Mutex::default(),
             handovers_checked: Mutex::default(),
+            proxied: Mutex::default(),
+            unreadable_records: AtomicUsize::new(0),
             node_file: settings.paths.node_file.clone(),
             node_file_writer: Mutex::new(NodeFileWriter::new(
                 settings.identity.clone(),
@@ -95,6 +105,13 @@ impl Agent {
         if notice.spooled || !is_answered {
             self.connection.replace();
         }
+        if notice.reason == PROXY_ARP {
+            if self.proxied_network().is_none() {
+                self.news.notify_one();
+            }
+            *self.proxied.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some((notice.network.clone(), Instant::now()));
+        }
         if notice.reason == ADDRESS_IN_USE {
             self.compare.notify_one();
         }
@@ -103,6 +120,12 @@ impl Agent {
         } else if notice.code == 0 && notice.attempts > 0 {
             self.reached.notify_one();
         }
+    }
+
+    /// A network in which a router has lately answered for every address.
+    pub fn proxied_network(&self) -> Option<String> {
+        let (network, at) = self.proxied.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        (Instant::now() < at + PROXY_IS_NEWS_FOR).then_some(network)
     }
 
     /// Records how many attachments with addresses from Quorate are left after a pass.

@@ -2,6 +2,7 @@
 //! agent itself listens on loopback only, so this is how monitoring sees it.
 
 use std::error::Error;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_proto::v1;
@@ -64,6 +65,8 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
                 .into_iter()
                 .find_map(|part| agent.health.problem(part))
                 .unwrap_or_default(),
+            proxied_network: agent.proxied_network().unwrap_or_default(),
+            unreadable_records: agent.unreadable_records.load(Ordering::Relaxed) as u64,
             ledger_unchecked: unrecorded.is_none(),
             unrecorded: unrecorded.unwrap_or_default(),
             ..agent.metrics.status(&agent.dir)

@@ -65,6 +65,9 @@ pub struct Record {
     /// Whether the agent has given it the new name of its node since the last ADD. The cluster may not have it there yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_renamed: bool,
+    /// Whether the ADD knew that no other device had the addresses: its probe had no answer, or they were vacated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_alone: bool,
 }
 
 impl Record {
@@ -83,6 +86,7 @@ impl Record {
             result: None,
             is_first: false,
             is_renamed: false,
+            was_alone: false,
             kept: allocation.kept.into_iter().map(kept).collect(),
             attachment: allocation.attachment.unwrap_or_default().into(),
             addresses: allocation.addresses.iter().map(Into::into).collect(),

@@ -25,9 +25,9 @@ const OVERRIDE: u8 = 0x20;
 /// Type and length of the option with the MAC address of the target.
 const TARGET_MAC: [u8; 2] = [2, 1];
 
-/// Asks who has an address. It names no sender address, so it changes no neighbour's cache.
-pub(super) fn question(own: Mac, address: IpAddr) -> Vec<u8> {
-    match address {
+/// Asks one device, or all, whether it has an address. It names no sender address, so it changes no neighbour's cache.
+pub(super) fn question(own: Mac, address: IpAddr, device: Option<Mac>) -> Vec<u8> {
+    let mut frame = match address {
         IpAddr::V4(address) => arp_request(own, Ipv4Addr::UNSPECIFIED, address),
         IpAddr::V6(address) => {
             let [.., a, b, c] = address.octets();
@@ -35,7 +35,11 @@ pub(super) fn question(own: Mac, address: IpAddr) -> Vec<u8> {
             let message = [&[SOLICITATION, 0, 0, 0, 0, 0, 0, 0][..], &address.octets()].concat();
             icmpv6(own, Ipv6Addr::UNSPECIFIED, solicited, message)
         }
+    };
+    if let Some(Mac(destination)) = device {
+        frame.splice(..destination.len(), destination);
     }
+    frame
 }
 
 /// Tells all neighbours that this MAC address has the address now.
@@ -139,7 +143,7 @@ mod tests {
         for address in addresses() {
             let found = read(&announcement(OWN, address)).unwrap();
             assert_eq!((found.address, found.sender), (address, OWN));
-            assert_eq!(read(&question(OWN, address)), None);
+            assert_eq!(read(&question(OWN, address, None)), None);
         }
     }
 

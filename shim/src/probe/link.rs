@@ -6,7 +6,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::Duration;
 
 use nix::ifaddrs::getifaddrs;
-use nix::libc::{ARPHRD_ETHER, NLM_F_ACK, NLM_F_REQUEST, PACKET_OUTGOING, RTM_SETLINK};
+use nix::libc::{ARPHRD_ETHER, NLM_F_ACK, NLM_F_REQUEST, PACKET_OTHERHOST, RTM_SETLINK};
 use nix::net::if_::InterfaceFlags;
 use nix::sys::socket::{LinkAddr, MsgFlags, recvfrom, sendto};
 use quorate_proto::mac::Mac;
@@ -82,6 +82,13 @@ impl Link {
         self.flags.contains(InterfaceFlags::IFF_LOWER_UP)
     }
 
+    /// Makes the kernel announce the addresses of this one's family whenever the interface is raised or gets another MAC address.
+    pub(super) fn let_kernel_announce(&self, address: IpAddr) -> io::Result<()> {
+        let (family, setting) =
+            if address.is_ipv4() { ("ipv4", "arp_notify") } else { ("ipv6", "ndisc_notify") };
+        std::fs::write(format!("/proc/sys/net/{family}/conf/{}/{setting}", self.name), "1")
+    }
+
     /// Raises or lowers it, by one netlink request.
     pub(super) fn set_up(&self, is_up: bool) -> io::Result<()> {
         const LENGTH: u32 = 32;
@@ -125,7 +132,8 @@ impl Socket {
         // Enough for the headers. The kernel cuts longer frames.
         let mut frame = [0; 128];
         let (length, from) = recvfrom::<LinkAddr>(self.0.as_raw_fd(), &mut frame).ok()?;
-        let from = from.filter(|from| from.pkttype() != PACKET_OUTGOING)?;
+        // The kernel gives this type to a frame with the tag of another VLAN.
+        let from = from.filter(|from| from.pkttype() != PACKET_OTHERHOST)?;
         Some((from.ifindex(), frames::read(frame.get(..length)?)?))
     }
 

@@ -16,9 +16,11 @@ use quorate_netconf::config::remark::Level;
 use quorate_netconf::config::settings::ADD_BUDGET;
 use quorate_netconf::config::{Addressing, requested};
 use quorate_netconf::routes;
+use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::{resource_claim, v1};
 use serde_json::Value;
 
+use self::wire::Others;
 use super::add_result::result_of;
 use super::call_summary::CallSummary;
 use super::{Invocation, repeated, tables};
@@ -147,6 +149,16 @@ struct Printed {
     routers: Vec<String>,
     /// See [`Record::is_first`].
     is_first: bool,
+    /// See [`Record::was_alone`].
+    was_alone: bool,
+}
+
+/// How one attempt to get addresses has ended, unless the ADD fails.
+enum Attempt {
+    /// With this result.
+    Done(Value),
+    /// A device uses an address. The attempt is undone, and the next one gets another address.
+    MetDevice,
 }
 
 impl Call {
@@ -169,11 +181,26 @@ impl Call {
         }
         self.check_rename(session).await?;
         let request = request(session, &self.attachment, &self.addressing, args, netns);
+        // The time limit ends this, since each attempt waits for a probe.
+        loop {
+            match self.attempt(session, &request, summary).await? {
+                Attempt::Done(result) => return Ok(result),
+                Attempt::MetDevice => session.take_next_stamp(),
+            }
+        }
+    }
+
+    async fn attempt(
+        &self,
+        session: &mut Session,
+        request: &v1::AllocateRequest,
+        summary: &mut CallSummary,
+    ) -> Result<Attempt, Failure> {
         let beginning = self.begin(session);
         if let Some(pod) = &request.pod {
             imported::wait_for_predecessor(&session.dir, pod, self.deadline).await;
         }
-        let mut answer = self.allocate(session, &request).await;
+        let mut answer = self.allocate(session, request).await;
         // If the ADD failed, dropping the begun file removes it.
         let begun = beginning.join();
         for _epoch in 0..MAX_EPOCHS {
@@ -190,13 +217,13 @@ impl Call {
                 // A DEL has ended the attachment meanwhile. It did so in the old epoch, so in the new one this ADD
                 // would succeed wrongly.
                 Ok(()) if !ledger::is_expected(&session.dir, &self.attachment) => break,
-                Ok(()) => self.allocate(session, &request).await,
+                Ok(()) => self.allocate(session, request).await,
                 Err(StampedError::Call(error)) => Err(CallError { effect, ..error }.into()),
                 Err(error) => Err(error),
             };
         }
         let response = self.judge(session, answer)?;
-        self.finish(session, begun, &request, response, summary).await
+        self.finish(session, begun, request, response, summary).await
     }
 
     /// Checks and records the cluster's answer, and returns what to print.
@@ -207,7 +234,7 @@ impl Call {
         request: &v1::AllocateRequest,
         response: v1::AllocateResponse,
         summary: &mut CallSummary,
-    ) -> Result<Value, Failure> {
+    ) -> Result<Attempt, Failure> {
         let incarnation = response.header.unwrap_or_default().incarnation;
         let allocation = response.allocation.unwrap_or_default();
         // If the client had to send this ADD twice, the cluster does not call the second answer fresh.
@@ -232,14 +259,17 @@ impl Call {
             return Err(failure);
         }
         // Without a record the plugin has not printed these addresses, even if an earlier run has got them.
-        if earlier.is_none()
-            && let answers @ [_, ..] =
-                &self.ask_wire(session, &allocation, &response.sources, summary).await[..]
-        {
-            drop(begun);
-            let kept_back = if fresh { self.undo(session, answers).await } else { None };
-            return Err(self.answered_failure(answers, kept_back.as_deref()));
-        }
+        let known = (&response.sources[..], response.vacated);
+        let was_alone = match &earlier {
+            Some(earlier) => earlier.was_alone,
+            None => match self.ask_wire(session, &allocation, known, summary).await {
+                Others::Devices(answers) => {
+                    drop(begun);
+                    return self.give_way(session, &answers, fresh, summary).await;
+                }
+                others => matches!(others, Others::None),
+            },
+        };
         let was_expected = ledger::is_expected(&session.dir, &self.attachment);
         let (new, tables_lock) = match self.new_result(session, &allocation) {
             Ok((result, lock)) => (Ok(result), lock),
@@ -250,7 +280,7 @@ impl Call {
             |it: &Record| allocation.pod.as_ref().is_none_or(|pod| pod.uid == it.pod_uid);
         let earlier = earlier.filter(|it| tables_lock.is_none() || is_same_pod(it));
         let (document, printed) = self.document(new, earlier.as_ref(), &allocation);
-        let printed = Printed { is_first, ..printed };
+        let printed = Printed { is_first, was_alone, ..printed };
         let kept = self.keep(session, begun, request, (&allocation, incarnation), printed);
         drop(tables_lock);
         let outcome = match kept {
@@ -267,7 +297,26 @@ impl Call {
             // The record may have this stamp now. After a recovery, an abort would then release addresses in use.
             Err(_) => {}
         }
-        outcome
+        outcome.map(Attempt::Done)
+    }
+
+    /// Leaves the addresses to the devices that have answered for them.
+    async fn give_way(
+        &self,
+        session: &mut Session,
+        answers: &[v1::ProbeAnswer],
+        fresh: bool,
+        summary: &mut CallSummary,
+    ) -> Result<Attempt, Failure> {
+        let kept_back = if fresh { self.undo(session, answers).await } else { None };
+        if kept_back.is_none() || !self.may_take_next(answers) {
+            return Err(self.answered_failure(answers, kept_back.as_deref()));
+        }
+        for v1::ProbeAnswer { address, mac, .. } in answers {
+            tracing::warn!(address, mac, "a device uses the address; asking for another one");
+        }
+        summary.degraded_reason = ADDRESS_ANSWERS;
+        Ok(Attempt::MetDevice)
     }
 
     fn warn_of_given(&self, allocation: &v1::Allocation, summary: &mut CallSummary) {
@@ -408,7 +457,7 @@ impl Call {
             && let Some(result) = repeated::result(earlier, allocation, (self.version, is_claim))
         {
             let routers = earlier.routers.iter().cloned().collect();
-            let printed = Printed { result: Some(result.clone()), routers, is_first: false };
+            let printed = Printed { result: Some(result.clone()), routers, ..Printed::default() };
             return (new.map(|_| result.clone()), printed);
         }
         let result =
@@ -470,7 +519,7 @@ impl Call {
         begun: io::Result<Option<Begun>>,
         request: &v1::AllocateRequest,
         (allocation, incarnation): (&v1::Allocation, String),
-        Printed { result, routers, is_first }: Printed,
+        Printed { result, routers, is_first, was_alone }: Printed,
     ) -> Result<bool, Failure> {
         let stamp =
             session.stamp(EpochPolicy::Required).map_err(|error| self.epoch_failure(&error))?;
@@ -486,7 +535,8 @@ impl Call {
             machine_id: request.machine_id.clone(),
             ..allocation.clone()
         };
-        let record = Record { result, is_first, ..Record::of(as_requested, stamp, incarnation) };
+        let record =
+            Record { result, is_first, was_alone, ..Record::of(as_requested, stamp, incarnation) };
         let bridges =
             allocation.addresses.iter().filter_map(|it| self.addressing.bridge_address(it));
         let bridges = Vec::from_iter(bridges.map(|bridge| bridge.to_string()));

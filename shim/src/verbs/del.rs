@@ -168,7 +168,10 @@ async fn release(
     if session.breaker.is_open() {
         deadline = deadline.min(Instant::now() + breaker::DEL_BUDGET);
     }
+    let path = session.dir.ledger().join(attachment.file_name());
+    let record = ledger::read(&path).ok().flatten();
     let request = v1::ReleaseRequest {
+        was_alone: record.as_ref().is_some_and(|record| record.was_alone),
         caller: None,
         attachment: Some(attachment.to_wire()),
         stamp: None,
@@ -176,8 +179,10 @@ async fn release(
         boot_id: session.boot_id.clone(),
         previous,
     };
-    let mut is_recorded = session.dir.ledger().join(attachment.file_name()).exists();
-    let mut spooled = spool_in_advance(session, &attachment, &request.previous);
+    let mut is_recorded = path.exists();
+    let must_go_first = record.as_ref().is_some_and(ledger::Record::must_go_before_release);
+    let mut spooled =
+        must_go_first.then(|| spool_in_advance(session, &attachment, &request.previous)).flatten();
     let (stamp, error) = loop {
         let answer = session
             .stamped(EpochPolicy::BestEffort, deadline, async |client, stamp, left| {
@@ -231,8 +236,6 @@ fn spool_in_advance(
     attachment: &Attachment,
     previous: &[String],
 ) -> Option<String> {
-    let record = ledger::read(&session.dir.ledger().join(attachment.file_name())).ok()?;
-    record.filter(ledger::Record::must_go_before_release)?;
     let entry = Entry {
         call: PendingCall::Release,
         attachment: attachment.clone(),

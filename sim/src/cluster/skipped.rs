@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use quorate_proto::mac::Mac;
-use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::ipam_client::IpamClient;
@@ -212,12 +211,19 @@ impl SkippedNode {
             self.rival.start_sandbox(&attachment.container, &names);
             let call = CniCall { config: json!({"ipam": ipam}), pod: names, ..CniCall::default() };
             match self.rival.add(&attachment, call).await {
-                Ok(_) if self.rival.has_skipped_probe(&attachment.container) => {}
-                Ok(mut addresses) => pod.uses(addresses.pop_first()),
-                Err(ADDRESS_ANSWERS) => self.cluster.record_step(ANSWERED),
-                Err(_) => {}
+                Ok(mut addresses) if !self.rival.has_skipped_probe(&attachment.container) => {
+                    pod.uses(addresses.pop_first());
+                }
+                _ => {}
             }
             self.rivals.push(pod);
+        }
+        let mut late = self.late.iter().filter_map(|pod| pod.address);
+        let leader = self.cluster.leader().and_then(|seat| self.cluster.replica(seat));
+        if leader.is_some_and(|it| {
+            it.machine.read(|state| late.any(|address| state.has_answered(SILENT, address)))
+        }) {
+            self.cluster.record_step(ANSWERED);
         }
     }
 

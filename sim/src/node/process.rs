@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use ipnet::IpNet;
 use parking_lot::Mutex;
 use quorate_client::Options;
 use quorate_proto::v1;
@@ -173,11 +174,11 @@ impl Host for Process {
 
     fn probe<'a>(&'a self, request: &'a probe::Request) -> Pending<'a, Vec<probe::Answer>> {
         Box::pin(async move {
-            let Some(wait) = request.settings.wait else { return Vec::new() };
+            let Some(wait) = request.wait else { return Vec::new() };
             self.sleep_until(self.now() + wait).await;
             let devices = self.node.cluster().devices();
-            let answer = |&address| Some(probe::Answer { address, mac: *devices.get(&address)? });
-            request.addresses.iter().filter_map(answer).collect()
+            let answer = |address| Some(probe::Answer { address, mac: *devices.get(&address)? });
+            request.addresses.iter().map(IpNet::addr).filter_map(answer).collect()
         })
     }
 

@@ -52,7 +52,10 @@ impl Pod {
         };
         ipam["type"] = json!("quorate");
         ipam["liveMigration"] = json!(!plan.no_live_migration);
-        ipam["probe"] = json!(self.network == Network::Lan);
+        // In half of the runs, that network has the default, and probes only the addresses that are not vacated.
+        if self.network != Network::Lan || plan.seed % 4 < 2 {
+            ipam["probe"] = json!(self.network == Network::Lan);
+        }
         if let Some(identity) = &self.names.identity {
             ipam["identity"] = json!(identity);
         }

@@ -8,11 +8,12 @@ use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 
 use super::diagnosis::Check;
+use super::nodes::of_agents;
 use super::problems;
 use super::survey::Survey;
 use crate::view::parts::NodeName;
 
-/// `None` unless a probe has reserved an address, or has failed an ADD lately.
+/// `None` unless a probe has reserved an address, or has lately failed an ADD or met a router that answers for all.
 pub(super) fn check(survey: &Survey) -> Option<Check> {
     let mut devices = BTreeMap::<_, Vec<_>>::new();
     for v1::Reservation { space, first, responder, .. } in &survey.answered {
@@ -34,10 +35,16 @@ pub(super) fn check(survey: &Survey) -> Option<Check> {
         })
     };
     let unreserved = unreserved(survey);
-    let is_shown = !devices.is_empty() || !unreserved.is_empty();
+    let network = |status: &v1::AgentStatus| {
+        (!status.proxied_network.is_empty())
+            .then(|| format!("in network {}", status.proxied_network))
+    };
+    let proxied = of_agents(survey, network);
+    let is_shown = !devices.is_empty() || !unreserved.is_empty() || !proxied.is_empty();
     let check = Check::new("probes", None)
-        .find(&problems::PROXY_ARP, subjects(true))
+        .find(&problems::MANY_ADDRESSES, subjects(true))
         .find(&problems::NOT_RESERVED, unreserved)
+        .find(&problems::PROXY_ARP, proxied)
         .find(&problems::DEVICES, subjects(false));
     is_shown.then_some(check)
 }

@@ -1,69 +1,91 @@
 //! Which ADDs [probe](crate::probe) or announce their addresses, and what follows from an answer.
 
 use std::io;
-use std::net::IpAddr;
+use std::time::Duration;
 
+use ipnet::IpNet;
 use quorate_bugs::planted;
 use quorate_netconf::cni::Failure;
 use quorate_netconf::config::address::parse_cidr;
-use quorate_netconf::config::probe::{MainPlugin, Probe};
+use quorate_netconf::config::probe::{Probe, When};
 use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::v1::{self, AddressSource};
 
 use super::{Call, checks};
 use crate::clock::{Instant, timeout_at};
-use crate::probe::{self, Answer, PROBE_SKIPPED};
+use crate::probe::{self, Answer, PROBE_SKIPPED, PROXY_ARP, Skipped};
 use crate::session::Session;
 use crate::verbs::call_summary::CallSummary;
 use crate::{failure, users};
 
 /// An address that the cluster has assigned.
 struct Assigned<'a> {
-    address: IpAddr,
+    address: IpNet,
     space: &'a str,
     source: AddressSource,
 }
 
+/// Time that an ADD must have left, beside that of a probe, to ask for another address.
+const ANOTHER_ADDRESS: Duration = Duration::from_secs(1);
+
+/// Who else has the addresses of an ADD.
+pub(super) enum Others {
+    /// Nobody answers, or the addresses are vacated.
+    None,
+    /// The wire was not asked, or has not told.
+    Unknown,
+    /// These devices.
+    Devices(Vec<v1::ProbeAnswer>),
+}
+
 impl Call {
-    /// Returns the addresses for which another device answers. A probe that cannot run never fails the ADD.
+    /// Probes the addresses if the network's rule says so, and announces them. A probe that cannot run never fails the ADD.
     pub(super) async fn ask_wire(
         &self,
         session: &Session,
         allocation: &v1::Allocation,
-        sources: &[i32],
+        (sources, is_vacated): (&[i32], bool),
         summary: &mut CallSummary,
-    ) -> Vec<v1::ProbeAnswer> {
-        let Probe { wait, main_plugin } = &self.addressing.probe;
+    ) -> Others {
+        let Probe { when, main_plugin } = &self.addressing.probe;
         let source = |at: usize| sources.get(at).and_then(|it| AddressSource::try_from(*it).ok());
         let assigned =
             Vec::from_iter(allocation.addresses.iter().enumerate().filter_map(|(at, it)| {
-                let address = parse_cidr(&it.cidr)?.addr();
+                let address = parse_cidr(&it.cidr)?;
                 Some(Assigned { address, space: &it.space, source: source(at).unwrap_or_default() })
             }));
         let has = |source| assigned.iter().any(|it| it.source == source);
-        // Neighbours may have cached the MAC address of the pod's predecessor.
-        let must_announce = *main_plugin == MainPlugin::Bridge && has(AddressSource::Own);
-        if wait.is_none() && !must_announce || has(AddressSource::Migration) {
-            return Vec::new();
+        let wait = when.wait(is_vacated);
+        let unasked = if is_vacated { Others::None } else { Others::Unknown };
+        if wait.is_none() && !main_plugin.needs_announcement() || has(AddressSource::Migration) {
+            return unasked;
         }
-        planted!(TrustsInheritedAddress if !has(AddressSource::New) => return Vec::new());
+        planted!(TrustsInheritedAddress if !has(AddressSource::New) => return unasked);
         // An older sandbox of the pod would answer itself.
         if has(AddressSource::Own)
             && users::is_used_by_same_pod(&session.dir, &checks::record_of(allocation))
         {
-            return Vec::new();
+            return unasked;
         }
-        let answers = self.run_probe(&assigned).await.unwrap_or_else(|error| {
-            if wait.is_some() {
-                tracing::warn!(%error, "the probe is skipped");
-                summary.degraded_reason = PROBE_SKIPPED;
-            } else {
-                tracing::debug!(%error, "the addresses are not announced");
+        let answers = match self.run_probe(&assigned, wait).await {
+            Ok(answers) if wait.is_some() => answers,
+            Ok(_announced) => return unasked,
+            Err(error) => {
+                let is_expected =
+                    matches!((&error, when), (Skipped::NoInterface(_), When::Unknown));
+                if wait.is_none() || is_expected {
+                    tracing::debug!(%error, "the addresses are neither probed nor announced");
+                } else {
+                    tracing::warn!(%error, "the probe is skipped");
+                    let is_proxy = matches!(error, Skipped::Proxy(_));
+                    summary.degraded_reason = if is_proxy { PROXY_ARP } else { PROBE_SKIPPED };
+                }
+                planted!(TrustsSkippedProbe => return Others::None);
+                return unasked;
             }
-            Vec::new()
-        });
+        };
         let to_wire = |Answer { address, mac }| {
-            let assigned = assigned.iter().find(|it| it.address == address)?;
+            let assigned = assigned.iter().find(|it| it.address.addr() == address)?;
             let v1::InlineRange { first, last, .. } =
                 self.addressing.range_of(address).cloned().unwrap_or_default();
             let (space, is_new) =
@@ -77,31 +99,48 @@ impl Call {
                 last,
             })
         };
-        answers.into_iter().filter_map(to_wire).collect()
+        match Vec::from_iter(answers.into_iter().filter_map(to_wire)) {
+            answers if answers.is_empty() => Others::None,
+            answers => Others::Devices(answers),
+        }
     }
 
-    async fn run_probe(&self, assigned: &[Assigned<'_>]) -> io::Result<Vec<Answer>> {
-        let settings = self.addressing.probe.clone();
-        let skipped = |why| Err(io::Error::other(why));
+    async fn run_probe(
+        &self,
+        assigned: &[Assigned<'_>],
+        wait: Option<Duration>,
+    ) -> Result<Vec<Answer>, Skipped> {
+        let skipped = |why| Err(io::Error::other(why).into());
         if self.is_claim() {
-            return skipped("the device of a claim is not in a pod yet");
+            return Err(Skipped::NoInterface("the device of a claim is not in a pod yet".into()));
         }
-        let needed = Probe::time_needed(settings.wait.unwrap_or(probe::ANNOUNCING));
-        let Some(spare_time) =
-            self.deadline.saturating_duration_since(Instant::now()).checked_sub(needed)
-        else {
+        let Some(spare_time) = self.time_beside_probe(wait) else {
             return skipped("the ADD has too little time left");
         };
         let request = probe::Request {
             netns: self.netns.clone(),
             ifname: self.attachment.ifname.clone(),
             addresses: assigned.iter().map(|it| it.address).collect(),
-            settings,
+            wait,
+            main_plugin: self.addressing.probe.main_plugin.clone(),
             spare_time,
         };
         timeout_at(self.deadline, probe::run(request))
             .await
             .unwrap_or_else(|_late| skipped("the ADD has no time left"))
+    }
+
+    /// What is left of the ADD's time after a probe with this wait, or after an announcement.
+    fn time_beside_probe(&self, wait: Option<Duration>) -> Option<Duration> {
+        let needed = Probe::time_needed(wait.unwrap_or(probe::ANNOUNCING));
+        self.deadline.saturating_duration_since(Instant::now()).checked_sub(needed)
+    }
+
+    /// Whether an ADD that was aborted with these answers would get other addresses now, and has the time to probe them.
+    pub(super) fn may_take_next(&self, answers: &[v1::ProbeAnswer]) -> bool {
+        answers.iter().all(|answer| answer.is_new)
+            && self.time_beside_probe(self.addressing.probe.when.wait(false))
+                > Some(ANOTHER_ADDRESS)
     }
 
     /// The error of an ADD with answers. `kept_back` is from its abort, and `None` if the cluster has not answered that.
@@ -114,8 +153,7 @@ impl Call {
             let result = match kept_back {
                 Some(all) if all.contains(address) => "The address is reserved now, and the retry gets another",
                 Some(_) if *is_new => {
-                    "Probes have reached a limit, so the address is not reserved. The retry gets another; if that \
-                     fails too, check the device for proxy ARP"
+                    "Probes have reached a limit, so the address is not reserved. The retry gets another"
                 }
                 None if *is_new => "The cluster did not answer, so the address is not reserved yet. The ADD is retried",
                 _ => {

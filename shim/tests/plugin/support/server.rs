@@ -239,7 +239,7 @@ impl State {
         let allocation = Some(allocation.clone());
         let incarnation = self.incarnation.clone();
         let header = Some(v1::Header { incarnation, ..v1::Header::default() });
-        answer(v1::AllocateResponse { header, allocation, fresh, sources: Vec::new() })
+        answer(v1::AllocateResponse { header, allocation, fresh, ..Default::default() })
     }
 
     fn fence(

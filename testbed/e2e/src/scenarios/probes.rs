@@ -1,9 +1,9 @@
 //! Probes and announcements. The node's uplink is cabled to a second machine, which Quorate does not know.
 
 use anyhow::{Context, Result, ensure};
+use quorate_testbed::wait::until_contains;
 use serde_json::json;
 
-use super::error_contains;
 use crate::runtime::machine::Machine;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
@@ -61,12 +61,6 @@ impl Lan {
         Ok(lan)
     }
 
-    /// The event of a sandbox that must fail.
-    async fn refused(&self, stage: &mut Stage, pod: &Pod) -> Result<String> {
-        let event = stage.try_run(self.at, pod).await?.err();
-        Ok(event.with_context(|| format!("{} has started", pod.name))?.message().to_owned())
-    }
-
     /// The MAC address that the device has cached for an address.
     fn neighbour(&self, address: &str) -> Result<String> {
         let entry = self.device.output("ip", &["neighbour", "show", address])?;
@@ -121,22 +115,11 @@ pub(super) async fn foreign_owner(stage: &mut Stage) -> Result<()> {
         let ranges = [&format!("{v4}0/24") as &str, &format!("{v6}/64")];
         let own = [&format!("{v4}1/24") as &str, &format!("{v6}1/64"), &format!("{v6}2/64")];
         let lan = match main {
-            "macvlan" => {
-                Lan::start(stage, main, probing(Network::macvlan("lan", &ranges)), &own).await?
-            }
-            "bridge" => {
-                Lan::on_bridge(stage, main, probing(Network::bridge("lan", &ranges)), &own).await?
-            }
-            _ => {
-                Lan::start(stage, main, probing(Network::host_device("lan", &ranges)), &own).await?
-            }
+            "macvlan" => Lan::start(stage, main, Network::macvlan("lan", &ranges), &own).await?,
+            "bridge" => Lan::on_bridge(stage, main, Network::bridge("lan", &ranges), &own).await?,
+            _ => Lan::start(stage, main, Network::host_device("lan", &ranges), &own).await?,
         };
-        let pod = Pod::new(main);
-        let event = lan.refused(stage, &pod).await?;
-        error_contains(&event, &["ADDRESS_ANSWERS", &format!("{MAC} uses {v4}1")])?;
-        ensure!(event.contains(&format!("{MAC} uses {v6}1. The address is reserved")), "{event}");
-        error_contains(&lan.refused(stage, &pod.again()).await?, &[&format!("{MAC} uses {v6}2")])?;
-        stage.run(lan.at, &[pod.again().again()]).await?;
+        stage.run(lan.at, &[Pod::new(main)]).await?;
         ensure!(
             addresses(stage).await? == [format!("{v4}2"), format!("{v6}3")],
             "the pod has other addresses"
@@ -144,10 +127,11 @@ pub(super) async fn foreign_owner(stage: &mut Stage) -> Result<()> {
         if main == "macvlan" {
             // The node itself never hears such a pod.
             shell(&stage.at(lan.at).machine, &format!("ip address add {v4}3/24 dev uplink0"))?;
-            error_contains(
-                &lan.refused(stage, &Pod::new("beside")).await?,
-                &[&format!("uses {v4}3")],
-            )?;
+            stage.run(lan.at, &[Pod::new("beside")]).await?;
+            ensure!(
+                addresses(stage).await?.contains(&format!("{v4}4")),
+                "the pod has not got the next address"
+            );
         }
         lan.end(stage).await?;
     }
@@ -179,27 +163,16 @@ pub(super) async fn stale_neighbour(stage: &mut Stage) -> Result<()> {
 }
 
 pub(super) async fn proxy_arp(stage: &mut Stage) -> Result<()> {
-    let lan =
-        Lan::start(stage, "node-1", probing(Network::macvlan("lan", &RANGES[..1])), &[]).await?;
+    let lan = Lan::start(stage, "node-1", Network::macvlan("lan", &RANGES[..1]), &[]).await?;
     // Linux as a proxy ignores a sender without an address. It answers for a network that is local.
-    let route = "route add local 10.83.0.0/24 dev lo";
-    shell(&lan.device, &format!("ip {route}"))?;
-    let mut pod = Pod::new("web");
-    for number in 1..=18 {
-        let event = lan.refused(stage, &pod).await?;
-        error_contains(&event, &[&format!("{MAC} uses 10.83.0.{number}")])?;
-        ensure!(event.contains("proxy ARP") == (number > 16), "{event}");
-        pod = pod.again();
-    }
-    let doctor = String::from_utf8(stage.cluster.ctl_command().arg("doctor").output()?.stdout)?;
-    ensure!(doctor.contains("proxy ARP") && doctor.contains(MAC), "{doctor}");
-    shell(&lan.device, &format!("ip {}", route.replace("add", "delete")))?;
-    let deleted = stage.cluster.ctl(&["reservation", "delete", "--mac", MAC])?;
-    ensure!(deleted.contains("16 reservations deleted"), "{deleted}");
-    stage.run(lan.at, &[pod]).await?;
-    ensure!(addresses(stage).await? == ["10.83.0.1"], "the first address is not free again");
+    shell(&lan.device, "ip route add local 10.83.0.0/24 dev lo")?;
+    stage.run(lan.at, &[Pod::new("web")]).await?;
+    ensure!(addresses(stage).await? == ["10.83.0.1"], "the router counts as a device");
+    let doctor =
+        async || Ok(String::from_utf8(stage.cluster.ctl_command().arg("doctor").output()?.stdout)?);
+    until_contains("A router answers for every address", doctor).await?;
     lan.end(stage).await?;
-    stage.exercised("a router answered 18 probes, and 16 addresses were reserved");
+    stage.exercised("a pod started behind a router that answers for every address");
     Ok(())
 }
 
@@ -220,8 +193,8 @@ pub(super) async fn busy_bridge(stage: &mut Stage) -> Result<()> {
     // This thread also forwards the calls to the replicas.
     let mut burst = tokio::process::Command::from(machine.command("sh")?);
     let printed =
-        burst.args(["-c", BURST, &network.of_main_plugin().to_string()]).output().await?.stdout;
-    let answered = String::from_utf8(printed)?.matches("ADDRESS_ANSWERS").count();
+        burst.args(["-c", BURST, &network.of_main_plugin().to_string()]).output().await?.stderr;
+    let answered = String::from_utf8(printed)?.matches("answers for every address").count();
     ensure!(answered == 120, "only {answered} of 120 probes got their answer");
     stage.check_count(1).await?;
     lan.end(stage).await?;

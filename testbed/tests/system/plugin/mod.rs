@@ -8,3 +8,4 @@ mod probes;
 mod relay;
 mod stored_pools;
 mod usable_addresses;
+mod wire;

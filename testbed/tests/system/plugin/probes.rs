@@ -10,16 +10,16 @@ use serde_json::{Value, json};
 
 use super::identities::shows;
 
-const MAC: &str = "02:00:00:00:00:09";
+pub(super) const MAC: &str = "02:00:00:00:00:09";
 
 /// A pod whose `eth0` is down, and cabled to a device that has 10.20.0.1.
-struct Cable {
-    pod: Namespace,
-    device: Namespace,
+pub(super) struct Cable {
+    pub(super) pod: Namespace,
+    pub(super) device: Namespace,
 }
 
 impl Cable {
-    fn new() -> Result<Cable> {
+    pub(super) fn new() -> Result<Cable> {
         let cable = Cable { pod: Namespace::create()?, device: Namespace::create()? };
         // The kernel is slow to notice the carrier of a veth pair whose ends have the same index.
         cable.device.ip(&format!(
@@ -30,20 +30,19 @@ impl Cable {
         Ok(cable)
     }
 
-    fn add(&self, plugin: &Plugin, container: &str, pod: &str) -> Result<Outcome> {
+    pub(super) fn add(&self, plugin: &Plugin, container: &str, pod: &str) -> Result<Outcome> {
         let args = format!("K8S_POD_NAMESPACE=shop;K8S_POD_UID=of-{pod};K8S_POD_NAME={pod}");
         plugin.run(Call { netns: &self.pod.path(), args: &args, ..Call::new("ADD", container) })
     }
 }
 
-fn plugin(cluster: &Cluster, mut ipam: Value) -> Result<Plugin> {
+pub(super) fn plugin(cluster: &Cluster, mut ipam: Value) -> Result<Plugin> {
     ipam["range"] = json!("10.20.0.0/24");
-    ipam["probe"] = ipam.get("probe").cloned().unwrap_or(json!(true));
     cluster.node("n1")?.plugin_with(Binaries::find()?.plugin(), "lan", ipam)
 }
 
 /// The output of `quoratectl`, whatever its exit code is.
-fn printed(cluster: &Cluster, line: &str) -> Result<String> {
+pub(super) fn printed(cluster: &Cluster, line: &str) -> Result<String> {
     Ok(String::from_utf8(cluster.ctl_command().args(line.split(' ')).output()?.stdout)?)
 }
 
@@ -56,16 +55,9 @@ fn fails_with(outcome: &Outcome, text: &str) -> Result<()> {
 async fn an_operator_sees_which_device_has_answered() -> Result<()> {
     let (mut cluster, cable) = (Cluster::single().await?, Cable::new()?);
     let plugin = plugin(&cluster, json!({}))?;
-    fails_with(
-        &cable.add(&plugin, "a", "web")?,
-        &format!("{MAC} uses 10.20.0.1. The address is reserved now"),
-    )?;
-    let explained = printed(&cluster, "explain shop/web")?;
-    assert!(
-        explained.contains(&format!("device {MAC} uses 10.20.0.1, which is reserved now")),
-        "{explained}"
-    );
-    assert_eq!(cable.add(&plugin, "b", "web")?.addresses()?, ["10.20.0.2"]);
+    let added = cable.add(&plugin, "a", "web")?;
+    assert_eq!(added.addresses()?, ["10.20.0.2"], "the device costs the pod no retry");
+    assert!(added.stderr.contains(MAC), "{added:?}");
     assert!(
         !cable.pod.ip("link show eth0")?.contains(",UP"),
         "the main plugin raises the interface"
@@ -98,9 +90,31 @@ async fn an_operator_sees_which_device_has_answered() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_address_is_probed_until_a_pod_has_been_alone_on_it() -> Result<()> {
+    let (cluster, cable) = (Cluster::single().await?, Cable::new()?);
+    cluster.ctl_line("pool create lan --cidr 10.20.0.0/24 --cool-down 0s")?;
+    let (plugin, unprobed) =
+        (plugin(&cluster, json!({}))?, json!({"range": "10.20.0.0/24", "probe": false}));
+    let unprobed = cluster.node("n2")?.plugin_with(Binaries::find()?.plugin(), "lan", unprobed)?;
+    let run = |plugin: &Plugin, container| {
+        let addresses = cable.add(plugin, container, container)?.addresses()?;
+        plugin
+            .run(Call { netns: &cable.pod.path(), ..Call::new("DEL", container) })?
+            .succeeded()?;
+        anyhow::Ok(addresses)
+    };
+    assert_eq!(run(&unprobed, "a")?, ["10.20.0.1"]);
+    assert_eq!(run(&plugin, "b")?, ["10.20.0.2"]);
+    // No probe meets this device, because its address is vacated.
+    cable.device.ip("address add 10.20.0.2/24 dev lan")?;
+    assert_eq!(run(&plugin, "c")?, ["10.20.0.2"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_answer_of_the_predecessor_takes_no_address_from_a_name() -> Result<()> {
     let (cluster, cable) = (Cluster::single().await?, Cable::new()?);
-    let plugin = plugin(&cluster, json!({}))?;
+    let plugin = plugin(&cluster, json!({"probe": true}))?;
     cable.device.ip("address delete 10.20.0.1/24 dev lan")?;
     assert_eq!(cable.add(&plugin, "a", "db-0")?.addresses()?, ["10.20.0.1"]);
     plugin.run(Call { netns: &cable.pod.path(), ..Call::new("DEL", "a") })?.succeeded()?;
@@ -152,8 +166,12 @@ async fn an_inherited_address_is_probed_only_once_the_older_sandbox_is_gone() ->
 async fn a_probe_that_cannot_run_does_not_fail_the_add() -> Result<()> {
     let cluster = Cluster::single().await?;
     for (at, (change, ipam, why)) in [
-        ((true, "link set eth0 name other"), json!({}), "has no Ethernet interface eth0"),
-        ((true, "link set eth0 arp off"), json!({}), "that uses ARP"),
+        (
+            (true, "link set eth0 name other"),
+            json!({"probe": true}),
+            "has no Ethernet interface eth0",
+        ),
+        ((true, "link set eth0 arp off"), json!({"probe": true}), "that uses ARP"),
         ((false, "link set lan down"), json!({"addTimeoutMs": 1_500}), "has no carrier"),
         (
             (false, "link set lan up"),
