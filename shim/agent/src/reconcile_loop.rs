@@ -1,6 +1,7 @@
 //! Reports the ledger and runs a reconciliation pass, at the start and then every minute.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_client::Effect;
@@ -104,6 +105,11 @@ async fn once(
             report.log(logged);
             host::simulated().inspect(|host| host.on_report(&report));
             incarnation::on_report(agent, &session.node, &report);
+            if agent.unreadable_records.swap(report.damaged.len(), Ordering::Relaxed)
+                != report.damaged.len()
+            {
+                agent.news.notify_one();
+            }
             // This sends a status, which must have the new number of differences.
             agent.set_unrecorded(report.unrecorded());
             *logged = report.differences;

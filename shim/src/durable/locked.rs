@@ -131,23 +131,28 @@ pub fn replace<T: serde::Serialize>(
     written
 }
 
-/// Like [`replace`], but only while the file has the content `old`.
+/// Like [`replace`], but only if the file exists, and `is_to_be` says so. That gets its content, as with [`remove_if`].
+/// Returns whether it was replaced.
 ///
 /// # Errors
 /// As [`replace`].
-pub fn replace_if_unchanged<T: serde::Serialize + serde::de::DeserializeOwned + PartialEq>(
+pub fn replace_if<T: serde::Serialize + serde::de::DeserializeOwned>(
     folder: &Path,
     name: &str,
     kind: Kind,
-    (old, new): (&T, &T),
-) -> io::Result<()> {
+    new: &T,
+    is_to_be: impl FnOnce(Result<Option<T>, ReadError>) -> bool,
+) -> io::Result<bool> {
     let path = folder.join(name);
     let _held = match hold(OpenOptions::new().read(true).write(true), &path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         other => other?,
     };
-    let is_unchanged = read_begun::<T>(&path, kind).is_ok_and(|found| found.as_ref() == Some(old));
-    if is_unchanged { write(folder, name, kind, new) } else { Ok(()) }
+    if is_to_be(read_begun(&path, kind)) {
+        write(folder, name, kind, new).map(|()| true)
+    } else {
+        Ok(false)
+    }
 }
 
 /// Removes a file if `is_to_be` says so, which gets its content (`Ok(None)` if it is unfinished or missing). Returns

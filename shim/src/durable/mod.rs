@@ -15,7 +15,7 @@ use quorate_text::bounded;
 
 use self::format::VERSION;
 pub use self::format::{Damage, Kind, ReadError, decode, encode};
-pub use self::locked::{Begun, begin, read_begun, remove_if, replace, replace_if_unchanged};
+pub use self::locked::{Begun, begin, read_begun, remove_if, replace, replace_if};
 
 /// Prefix of files that are being written. Listings of a folder skip them.
 pub const TEMPORARY_PREFIX: &str = ".tmp-";

@@ -69,14 +69,22 @@ pub fn write(dir: &StateDir, record: &Record) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes a record that was lost, unless its attachment has a file again. Returns whether it did.
+/// Whether this result of [`read`] means that the record of a running pod is lost: its file is missing, empty or damaged.
+pub fn is_lost(found: &Result<Option<Record>, ReadError>) -> bool {
+    matches!(found, Ok(None) | Err(ReadError::Damage(_)))
+}
+
+/// Writes the record of a running pod, if it [is still lost](is_lost). Returns whether it did.
 ///
 /// # Errors
 /// If the record may not survive a power cut.
-pub fn write_if_missing(dir: &StateDir, record: &Record) -> io::Result<bool> {
-    durable::make_folder(&dir.ledger())?;
-    let Some(begun) = begin(dir, &record.attachment)? else { return Ok(false) };
-    let is_written = begun.finish(Kind::Ledger, record)?;
+pub fn write_if_lost(dir: &StateDir, record: &Record) -> io::Result<bool> {
+    let (folder, name) = (dir.ledger(), record.attachment.file_name());
+    durable::make_folder(&folder)?;
+    let is_written = match begin(dir, &record.attachment)? {
+        Some(begun) => begun.finish(Kind::Ledger, record)?,
+        None => durable::replace_if(&folder, &name, Kind::Ledger, record, |found| is_lost(&found))?,
+    };
     if is_written {
         users::add(dir, record);
     }
@@ -91,12 +99,16 @@ pub fn write_if_missing(dir: &StateDir, record: &Record) -> io::Result<bool> {
 pub fn rename(dir: &StateDir, old: &Record, node: v1::Node) -> io::Result<()> {
     let attachment = old.attachment.clone().on(node);
     let new = Record { attachment, incarnation: String::new(), is_renamed: true, ..old.clone() };
-    durable::replace_if_unchanged(
+    let is_unchanged =
+        |found: Result<Option<Record>, _>| found.is_ok_and(|it| it.as_ref() == Some(old));
+    durable::replace_if(
         &dir.ledger(),
         &old.attachment.file_name(),
         Kind::Ledger,
-        (old, &new),
+        &new,
+        is_unchanged,
     )
+    .map(drop)
 }
 
 /// Moves a record from the folder of what had looked like another cluster into the main ledger.

@@ -154,6 +154,7 @@ pub(super) fn ledgers(survey: &Survey) -> Check {
     differences(survey)
         .find(&problems::UNRECORDED, interfaces(|status| status.ledger_differences))
         .find(&problems::OTHER_INCARNATION, mismatched)
+        .find(&problems::UNREADABLE, interfaces(|status| status.unreadable_records))
         .find(&problems::RENAMED, interfaces(|status| status.earlier_name_attachments))
         .find(&problems::OTHER_MACHINE, kept(&[Keep::OtherMachine]))
         .find(&problems::UNDECIDED, stuck)

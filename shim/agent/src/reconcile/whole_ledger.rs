@@ -1,6 +1,6 @@
 //! Keeps the ledger whole, so that a report has every pod that runs on this machine.
 //!
-//! Records come from earlier names of the node, and from networks that reach this cluster by other endpoints. Lost ones are written again
+//! Records come from earlier names of the node, and from networks that reach this cluster by other endpoints. Lost or damaged ones are written again
 //! from the cluster's list, or in a recovery from the results that libcni caches.
 
 use std::collections::BTreeSet;
@@ -84,8 +84,9 @@ fn write_lost(
         // A DEL removes the record when it spools the release.
         let has_ended =
             || spool::pending(&session.dir).map(|all| spool::has_release(all, &record.attachment));
-        let is_missing = !session.dir.ledger().join(record.attachment.file_name()).exists();
-        if is_missing && !has_ended()? && ledger::write_if_missing(&session.dir, &record)? {
+        let found = ledger::read(&session.dir.ledger().join(record.attachment.file_name()));
+        if ledger::is_lost(&found) && !has_ended()? && ledger::write_if_lost(&session.dir, &record)?
+        {
             tracing::warn!(attachment = ?record.attachment, "the ledger had lost the record of a running pod, and has it again");
             written.push(record);
         }

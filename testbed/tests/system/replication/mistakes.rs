@@ -140,7 +140,7 @@ async fn node_after_address_in_use(cluster: &Cluster) -> Result<Node> {
 
 async fn cause_address_in_use(cluster: &Cluster, node: &mut Node) -> Result<()> {
     cluster.ctl_line(&format!("address release {FIRST} --owner shop/web --force"))?;
-    let refused = node.run("next")?;
+    let refused = node.run_with("next", &format!(";IP={FIRST}"))?;
     assert_eq!(refused.error_code()?, 11);
     assert!(
         refused.stdout.contains("ADDRESS_IN_USE") && refused.stdout.contains("shop/web"),
@@ -323,8 +323,13 @@ async fn a_lost_ledger_is_written_again_from_the_clusters_list_or_from_the_cache
     let mut cluster = Cluster::single().await?;
     let mut node = Node::start(&cluster).await?;
     let record = node.worker.node.files("ledger")?.remove(0);
+    let is_back = async || Ok(fs::read_to_string(&record)?.contains(FIRST));
     fs::remove_file(&record)?;
-    until_true("the record", async || Ok(fs::read_to_string(&record)?.contains(FIRST))).await?;
+    until_true("the removed record", is_back).await?;
+    for length in [0, 20] {
+        fs::File::options().write(true).open(&record)?.set_len(length)?;
+        until_true("the cut record", is_back).await?;
+    }
 
     node.worker.agent.kill()?;
     fs::remove_dir_all(node.worker.node.state())?;
@@ -339,6 +344,28 @@ async fn a_lost_ledger_is_written_again_from_the_clusters_list_or_from_the_cache
     node.restart_agent(&cluster).await?;
     until_contains("waits", async || cluster.ctl_line("recovery status")).await?;
     fs::write(&file, cached.to_string())?;
+    until_recorded(&cluster, "web").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_record_that_cannot_be_written_again_is_named_until_it_is_deleted() -> Result<()>
+{
+    let mut cluster = Cluster::single().await?;
+    let node = Node::start(&cluster).await?;
+    let damaged = node.worker.node.state().join("ledger/of-an-ended-pod");
+    fs::write(&damaged, "torn")?;
+    let printed = |cluster: &Cluster, line: &str| {
+        let output = cluster.ctl_command().args(line.split(' ')).output()?;
+        anyhow::Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
+    };
+    until_contains("reports are incomplete", async || printed(&cluster, "doctor")).await?;
+
+    lose_all_disks(&mut cluster).await?;
+    fs::write(cluster.folder().join("nodes"), "local/a")?;
+    let recover = "recover --yes --without-backup --nodes nodes --agents-call-within 1s --wait 1s";
+    until_contains("ledgers are damaged: local/a", async || printed(&cluster, recover)).await?;
+    fs::remove_file(&damaged)?;
+    until_contains("assigns new addresses again", async || printed(&cluster, recover)).await?;
     until_recorded(&cluster, "web").await
 }
 
