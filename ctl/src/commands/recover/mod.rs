@@ -37,8 +37,8 @@ use view::Outcome;
 /// addresses. You can stop it at any point, and run it again. A cluster that works is left alone.
 ///
 /// Start the replicas first, with empty data folders if theirs are lost. In Kubernetes, it finds the nodes and the
-/// settings that the controller has kept. Elsewhere, give --nodes if you give --yes: a node that is newer than the
-/// backup and does not report would be missed, and new pods would get the addresses of its pods.
+/// settings that the controller has kept. Elsewhere, --yes needs --nodes, since nothing else shows a node that is
+/// newer than the backup and does not report.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl recover --backups s3://backups/quorate")]
 pub(crate) struct Recover {
@@ -112,6 +112,11 @@ enum RecoverError {
          that is dead, and --skip-silent to go on without the others"
     )]
     Silent(String),
+    #[error(
+        "nothing shows that these are all nodes with pods: {0}. Write all nodes into a file, also those that are off, one \
+         CLUSTER/NODE on each line. Then run this command again with --nodes FILE"
+    )]
+    NoList(String),
 }
 
 impl PartError for RecoverError {
@@ -147,12 +152,6 @@ impl Verb for Recover {
             backups.extend(kept.map(|(name, it)| LocalBackup { name, content: Box::new(it) }));
             knowledge.of_kubernetes =
                 unless_replaced(installation.nodes().await, "--nodes", !self.nodes.is_empty())?;
-        }
-        if self.confirmed.yes && knowledge.listed.is_empty() && knowledge.of_kubernetes.is_none() {
-            print_note(
-                "warning: without --nodes, a silent node that is newer than the backup is missed, and new pods get the \
-                 addresses of its pods",
-            );
         }
         let mut replacement = Replacement::new(session, &self, &backups);
         loop {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::query;
+use quorate_ctl_core::replicas::names;
 use quorate_ctl_core::replicas::progress;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::placement::node_name;
@@ -70,6 +71,11 @@ pub(super) async fn finish(
     if reports.all().is_empty() {
         return Err(RecoverError::NoNodes.into());
     }
+    // A person is shown the nodes, but `--yes` would confirm them unseen.
+    if !asks && nodes.may_lack_some() {
+        return Err(RecoverError::NoList(names(&reports.all())).into());
+    }
+    explain_incomplete(session, &reports.silent).await?;
     let Some(fates) = questions::about_silent(arguments, &reports.silent).await? else {
         return Ok(None);
     };
@@ -96,10 +102,26 @@ pub(super) async fn finish(
         );
         return Ok(None);
     }
-    let outcome = end(session, knowledge, fates).await?;
-    // A person has been shown the nodes, but `--yes` has confirmed them unseen.
-    let is_unchecked = !asks && nodes.may_lack_some();
-    Ok(Some(if is_unchecked { outcome.with_unchecked(&reports.all()) } else { outcome }))
+    end(session, knowledge, fates).await.map(Some)
+}
+
+/// Names the nodes that only look silent, because their reports cannot count.
+async fn explain_incomplete(session: &Session, silent: &[v1::Node]) -> Result<()> {
+    let mut agents = query::agents(session, None).await?;
+    agents
+        .retain(|agent| agent.status.as_ref().is_some_and(|status| status.unreadable_records > 0));
+    let incomplete = Vec::from_iter(
+        agents.into_iter().filter_map(|agent| agent.node).filter(|node| silent.contains(node)),
+    );
+    if !incomplete.is_empty() {
+        let text = format!(
+            "The reports of these nodes are incomplete, because records of their ledgers are damaged: {}. On each, \
+             `quorate-agent status` names the files. Delete their pods, and then the files that are left.",
+            names(&incomplete)
+        );
+        say("Nodes", &text);
+    }
+    Ok(())
 }
 
 async fn incarnation(session: &Session) -> Result<String> {

@@ -100,9 +100,6 @@ pub(super) struct Outcome {
     losses: Losses,
     retired: Vec<String>,
     skipped: Vec<String>,
-    /// All nodes that the cluster knows, if there was no list to compare them with.
-    #[serde(skip)]
-    unchecked: Vec<String>,
 }
 
 impl Outcome {
@@ -120,23 +117,11 @@ impl Outcome {
             losses,
             retired: retired.iter().map(node_name).collect(),
             skipped: skipped.iter().map(node_name).collect(),
-            unchecked: Vec::new(),
         }
-    }
-
-    pub(super) fn with_unchecked(self, nodes: &[v1::Node]) -> Outcome {
-        Outcome { unchecked: nodes.iter().map(node_name).collect(), ..self }
     }
 
     fn left_to_do(&self) -> Vec<String> {
         let mut all = self.losses.to_do();
-        if !self.unchecked.is_empty() {
-            all.insert(0, format!(
-                "Check now that `quoratectl node list` has all nodes with pods. It has {}. If one is missing, start its agent: \
-                 until it reports, new pods will get the addresses of its pods.",
-                escape(&some_of(&self.unchecked))
-            ));
-        }
         if !self.skipped.is_empty() {
             all.push(format!(
                 "Start the agents of these nodes, or run `quoratectl node retire` for those that are dead. Until then a \

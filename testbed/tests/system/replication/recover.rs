@@ -327,13 +327,16 @@ async fn the_answers_of_a_person_outlast_the_loss_of_the_leader() -> Result<()> 
     cluster.restart(0)?;
     until_contains("unlikely, but possible: local/a.", shown).await?;
     drop(keys);
-    ensure!(terminal.wait()?.success() && !shown().await?.contains("Check now"));
+    ensure!(terminal.wait()?.success());
 
     // Without a list, nobody has seen the nodes.
     lose(cluster, &[0]).await?;
     let flags = "--backups kept --wait 1s --agents-call-within 1s --skip-silent";
-    let printed = cluster.ctl_line(&format!("recover --yes {flags}"))?;
-    ensure!(printed.contains("has all nodes with pods. It has local/a."), "{printed}");
+    let refused =
+        cluster.ctl_line(&format!("recover --yes {flags}")).err().context("it has ended")?;
+    ensure!(format!("{refused:#}").contains("all nodes with pods: local/a. Write"), "{refused:#}");
+    ensure!(cluster.ctl_line("recovery status")?.contains("the cluster is recovering"));
+    recover(cluster, &["a"], "--backups kept --wait 1s --skip-silent")?;
     Ok(())
 }
 
