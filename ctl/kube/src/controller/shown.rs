@@ -46,15 +46,17 @@ impl Shown {
 /// Lists the pods of one node, and reads their claims.
 pub(super) async fn on_node(kubernetes: &Kubernetes, node: &str) -> Result<Shown> {
     let of_node = ListParams::default().fields(&format!("spec.nodeName={node}"));
-    let pick = |pod: Pod| {
-        may_have_addresses(&pod).then(|| (of_pod(&pod), claims_of(&pod), pod.namespace()))
+    let pods = Api::all_with(kubernetes.login.client(), &ApiResource::erase::<Pod>(&()));
+    let pick = |object: DynamicObject| {
+        let (claims, namespace) = (claims_of(&object.data), object.namespace());
+        // One that cannot be read shows no address, and so may lack some.
+        let pod: Pod = object.try_parse().unwrap_or_default();
+        may_have_addresses(&pod).then(|| (of_pod(&pod), claims, namespace))
     };
     let kind =
         ApiResource::from_gvk(&GroupVersionKind::gvk("resource.k8s.io", "v1", "ResourceClaim"));
     let mut all = Shown::default();
-    for (shown, claims, namespace) in
-        kubernetes.list_where("pods", kubernetes.cluster_api(), of_node, pick).await?
-    {
+    for (shown, claims, namespace) in kubernetes.list_where("pods", pods, of_node, pick).await? {
         all.add(shown);
         let api = Api::<DynamicObject>::namespaced_with(
             kubernetes.login.client(),
@@ -100,24 +102,26 @@ fn of_pod(pod: &Pod) -> Shown {
     )
 }
 
-/// The names of a pod's claims. Those from templates are in its status.
-fn claims_of(pod: &Pod) -> Vec<String> {
-    let named = pod.spec.iter().flat_map(|spec| spec.resource_claims.iter().flatten());
-    let made = pod.status.iter().flat_map(|status| status.resource_claim_statuses.iter().flatten());
-    let names =
-        named.map(|it| &it.resource_claim_name).chain(made.map(|it| &it.resource_claim_name));
-    names.flatten().cloned().collect()
+/// The names of a pod's claims. Those that Kubernetes has made, from templates or for extended resources, are in its status.
+fn claims_of(pod: &Value) -> Vec<String> {
+    let (named, status) = (items(&pod["spec"]["resourceClaims"]), &pod["status"]);
+    let all = named
+        .chain(items(&status["resourceClaimStatuses"]))
+        .chain([&status["extendedResourceClaimStatus"]]);
+    all.filter_map(|it| Some(it["resourceClaimName"].as_str()?.to_owned())).collect()
 }
 
+/// Any driver can call the plugin. But only DRANET's devices are known to have an address: others may be GPUs.
 fn of_claim(status: &Value) -> Shown {
     let of_dranet = |list| items(list).filter(|device| device["driver"] == DRANET);
-    let shown = Vec::from_iter(
-        of_dranet(&status["devices"])
-            .map(|it| Vec::from_iter(addresses(&it["networkData"]["ips"]))),
-    );
+    let with_address =
+        of_dranet(&status["devices"]).filter(|it| of_device(it).next().is_some()).count();
     let allocated = of_dranet(&status["allocation"]["devices"]["results"]).count();
-    let may_lack_some = shown.iter().filter(|it| !it.is_empty()).count() < allocated;
-    Shown::new(shown.into_iter().flatten(), may_lack_some)
+    Shown::new(items(&status["devices"]).flat_map(of_device), with_address < allocated)
+}
+
+fn of_device(device: &Value) -> impl Iterator<Item = IpAddr> {
+    addresses(&device["networkData"]["ips"])
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -178,6 +182,16 @@ mod tests {
         let mut launcher = running("blue", one);
         launcher.labels_mut().insert("kubevirt.io".into(), "virt-launcher".into());
         assert_eq!(summary(&of_pod(&launcher)), (3, false));
+    }
+
+    #[test]
+    fn the_claims_of_every_kind_and_driver_count() {
+        let claim = |name| json!({"name": "nic", "resourceClaimName": name});
+        let status = json!({"resourceClaimStatuses": [claim("made")], "extendedResourceClaimStatus": claim("extended")});
+        let pod = json!({"spec": {"resourceClaims": [claim("named"), {"name": "of-template"}]}, "status": status});
+        assert_eq!(claims_of(&pod), ["named", "made", "extended"]);
+        let device = json!({"driver": "sriov.example", "networkData": {"ips": ["10.1.0.1/24"]}});
+        assert_eq!(summary(&of_claim(&json!({"devices": [device]}))), (1, true));
     }
 
     #[test]
