@@ -284,8 +284,8 @@ pub struct Runtime {
 
     /// Folder where the container runtime or Multus caches CNI results; may be repeated
     ///
-    /// They show which containers have addresses from whereabouts, and in a takeover also
-    /// from host-local. Each reconciliation reads those of the running pods.
+    /// They show which containers have addresses from another IPAM plugin. Each reconciliation
+    /// reads those of the running pods.
     #[arg(long = "cni-cache-dir", env = "QUORATE_AGENT_CNI_CACHE_DIRS", value_name = "DIR",
           value_delimiter = ',', value_parser = parse::listed_path,
           default_values = crate::reconcile::CACHE_DIRS)]

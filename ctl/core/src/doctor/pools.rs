@@ -16,8 +16,8 @@ use crate::query::forecast::first_full;
 const NEARLY_FULL: f64 = 0.9;
 const DAY_MS: u64 = 86_400_000;
 
-/// The pools of which whereabouts has given an address outside a handover within a day.
-fn used_by_whereabouts(survey: &Survey) -> impl Iterator<Item = String> {
+/// The pools of which another plugin has given an address outside a handover within a day.
+fn used_by_another_plugin(survey: &Survey) -> impl Iterator<Item = String> {
     let found = survey.pools.iter().flatten().filter(|pool| pool.foreign_wall_ms != 0);
     found.filter_map(|pool| {
         let age_ms = survey.now_ms.saturating_sub(pool.foreign_wall_ms);
@@ -54,7 +54,7 @@ pub(super) fn room(survey: &Survey) -> Check {
         })
     };
     Check::new("pools", summary)
-        .find(&problems::WHEREABOUTS, used_by_whereabouts(survey))
+        .find(&problems::OTHER_PLUGIN, used_by_another_plugin(survey))
         .find(&problems::IMPORTING, handovers(true))
         .find(&problems::TAKEOVER, handovers(false))
         .find(&problems::POOLS_FULL, full)

@@ -98,6 +98,9 @@ checks! {
         MIXED_RELEASES: Warning, "replicas run different releases",
             "Replicas run different releases.",
             "docs/operate/upgrade.md";
+        OLD_DATA: Critical, "old data is not raised",
+            "The data is of an early release. Start all replicas with this release, which then raises it.",
+            "docs/operate/upgrade.md#old-data";
         UPGRADE_PENDING: Note, "an upgrade is not finished",
             "The cluster version is lower than the replicas support, so new features are still off.",
             "docs/operate/upgrade.md";
@@ -178,6 +181,9 @@ checks! {
         OTHER_INCARNATION: Critical, "nodes have not accepted this cluster",
             "The cluster was recovered or initialized again, and nodes have not accepted it yet.",
             "docs/operate/alerts-nodes.md#quorateincarnationmismatch";
+        UNREADABLE: Warning, "reports are incomplete",
+            "Agents cannot read some records of their ledgers, so a recovery would wait for these nodes.",
+            "docs/operate/nodes.md#a-ledger-record-is-damaged";
         RENAMED: Warning, "renamed nodes have old addresses",
             "Nodes have addresses under an earlier name.",
             "docs/operate/alerts-nodes.md#quoratenoderenamed";
@@ -192,9 +198,9 @@ checks! {
             "docs/operate/monitoring.md#why-the-agent-keeps-an-address";
     }
     "pools": "How full the pools and their subnets are, the trend of the 200 fullest, their limits, and open takeovers and moves." {
-        WHEREABOUTS: Warning, "whereabouts assigns addresses too",
-            "whereabouts assigns addresses of these pools outside a takeover, so two pods can get the same one.",
-            "docs/operate/diagnose.md#whereabouts-assigns-addresses-of-a-pool";
+        OTHER_PLUGIN: Warning, "another plugin has assigned addresses too",
+            "Another IPAM plugin has assigned addresses of these pools. If it goes on, two pods can get the same one.",
+            "docs/operate/diagnose.md#another-plugin-assigns-addresses-of-a-pool";
         IMPORTING: Warning, "an import is not finished",
             "Ranges assign no address until their import is complete.",
             "docs/operate/takeover.md#if-it-stops";
@@ -276,8 +282,11 @@ checks! {
             "docs/operate/alerts.md#quoratebackuptooold";
     }
     "probes": "The devices that have answered a probe. This check is shown only if there are any." {
-        PROXY_ARP: Warning, "a device answers for too many addresses",
-            "A device answers for so many addresses that no more are reserved for it. It may be a router with proxy ARP.",
+        MANY_ADDRESSES: Warning, "a device answers for too many addresses",
+            "A device answers for so many addresses that no more are reserved for it.",
+            "docs/operate/probe.md#limits";
+        PROXY_ARP: Note, "a router answers for every address",
+            "A router answers for every address, so probes find no device, and pods start without that check.",
             "docs/operate/probe.md#a-router-answers-for-every-address";
         NOT_RESERVED: Warning, "pods may be waiting",
             "ADDs have failed lately for addresses that probes could not reserve, so pods may still be waiting.",

@@ -1,4 +1,4 @@
-//! Finds the addresses of some plugins in the results that libcni caches.
+//! Finds the addresses of IPAM plugins in the results that libcni caches.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -26,10 +26,28 @@ use crate::reconcile::runtimes::Listing;
 const MAX_UNLISTED: usize = 1_000;
 /// Most parsed configurations that are kept for further files.
 const MAX_CONFIGS: usize = 16;
-/// The plugin that can give addresses of a range at any time. host-local counts only in an import:
-/// its ranges belong to single nodes.
-pub(super) const WHEREABOUTS: &str = "whereabouts";
-pub(super) const HOST_LOCAL: &str = "host-local";
+const WHEREABOUTS: &str = "whereabouts";
+
+/// The IPAM plugins whose results count.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Plugins {
+    /// All but Quorate.
+    #[default]
+    Others,
+    /// The one that goes on assigning from a range while Quorate takes it over.
+    Whereabouts,
+    Quorate,
+}
+
+impl Plugins {
+    fn has(self, kind: &str) -> bool {
+        match self {
+            Plugins::Others => !["", NAME].contains(&kind),
+            Plugins::Whereabouts => kind == WHEREABOUTS,
+            Plugins::Quorate => kind == NAME,
+        }
+    }
+}
 
 /// An interface with addresses from such a plugin. Its container may be gone.
 #[derive(Debug)]
@@ -42,8 +60,6 @@ pub(super) struct CachedResult {
     pub(super) addresses: Vec<Address>,
     /// Its gateways and next hops.
     pub(super) routers: Vec<String>,
-    /// whereabouts gave the addresses.
-    pub(super) is_watched: bool,
     /// The file, which the interface's DEL removes.
     pub(super) path: PathBuf,
 }
@@ -58,26 +74,14 @@ pub(super) struct Cache {
     pub(super) exists: bool,
     /// Files of containers that no runtime lists were not read.
     pub(super) skipped: bool,
-    /// The IPAM plugins whose results count.
-    plugins: &'static [&'static str],
-    configs: BTreeMap<String, Option<Config>>,
-}
-
-/// The configuration of another plugin.
-#[derive(Debug)]
-struct Config {
-    /// What it would mean to our plugin.
-    addressing: Addressing,
-    is_whereabouts: bool,
+    plugins: Plugins,
+    /// What each configuration would mean to our plugin; `None` if its results do not count.
+    configs: BTreeMap<String, Option<Addressing>>,
 }
 
 impl Cache {
     /// Reads the files of the listed sandboxes in the folders that exist, for the results of these plugins.
-    pub(super) fn read(
-        folders: &[PathBuf],
-        listing: &Listing,
-        plugins: &'static [&'static str],
-    ) -> Cache {
+    pub(super) fn read(folders: &[PathBuf], listing: &Listing, plugins: Plugins) -> Cache {
         let mut cache = Cache { plugins, ..Cache::default() };
         for folder in folders {
             match cache.read_folder(folder, listing) {
@@ -145,8 +149,7 @@ impl Cache {
             }
             self.configs.insert(file.config.clone(), config(&file, self.plugins)?);
         }
-        let Some(Some(Config { addressing, is_whereabouts })) = self.configs.get(&file.config)
-        else {
+        let Some(Some(addressing)) = self.configs.get(&file.config) else {
             return Ok(());
         };
         let argument = |key| file.argument(key).unwrap_or_default().to_owned();
@@ -160,7 +163,6 @@ impl Cache {
         self.results.push(CachedResult {
             addresses: addresses(&file, addressing)?,
             routers: file.routers().iter().take(MAX_LIST).map(ToString::to_string).collect(),
-            is_watched: *is_whereabouts,
             path: path.to_owned(),
             attachment: v1::Attachment {
                 node: None,
@@ -183,22 +185,26 @@ fn container_ids(name: &str) -> impl Iterator<Item = &str> {
 }
 
 /// `Ok(None)` unless the configuration uses one of these plugins, and names no endpoints of its own.
-fn config(file: &CacheFile, wanted: &[&str]) -> Result<Option<Config>, Box<dyn Error>> {
+fn config(file: &CacheFile, wanted: Plugins) -> Result<Option<Addressing>, Box<dyn Error>> {
     let config: Value = serde_json::from_str(&file.config()?)?;
     let with_kind = |plugin| {
         let kind = Fields::of("", Value::clone(plugin))
             .and_then(|mut top| top.object("ipam")?.string("type"));
-        let kind = kind.ok().flatten().filter(|kind| wanted.contains(&kind.as_str()))?;
+        let kind = kind.ok().flatten().filter(|kind| wanted.has(kind))?;
         Some((plugin, kind))
     };
     let Some((plugin, kind)) = plugins(&config).find_map(with_kind) else { return Ok(None) };
+    // The keys of any other plugin may mean something else than ours, so its addresses count in the default space.
+    if ![WHEREABOUTS, NAME].contains(&kind.as_str()) {
+        return Ok(Some(Addressing::default()));
+    }
     // The other plugin has accepted it, so our objections do not matter.
     let (mut network, _errors) = Network::read(Verb::Add, plugin.to_string().as_bytes())?;
     if kind == NAME && !network.servers.endpoints.is_empty() {
         return Ok(None);
     }
     let (addressing, _errors) = Addressing::read(&mut network, &Args::default());
-    Ok(Some(Config { addressing, is_whereabouts: kind == WHEREABOUTS }))
+    Ok(Some(addressing))
 }
 
 /// The addresses of a result, without the static ones that all pods of the network get.

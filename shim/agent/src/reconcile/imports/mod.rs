@@ -25,7 +25,7 @@ use quorate_shim::ledger::{self, End, Record};
 use quorate_shim::reclaim::cluster::Listed;
 use quorate_shim::session::{EpochPolicy, Session};
 
-use self::cache::{Cache, HOST_LOCAL, WHEREABOUTS};
+use self::cache::{Cache, CachedResult, Plugins};
 use self::containers::Containers;
 pub use self::deletions::Deletions;
 pub(super) use self::deletions::Watched;
@@ -101,8 +101,7 @@ impl Reconciler {
         let Some(listing) = listing else { return Ok(Imports::default()) };
         let has_handovers = !listed.handovers.is_empty();
         let has_imports = has_handovers || listed.allocations.iter().any(is_foreign);
-        let plugins: &[_] = if has_imports { &[WHEREABOUTS, HOST_LOCAL] } else { &[WHEREABOUTS] };
-        let mut cache = Cache::read(&self.settings.cache_dirs, listing, plugins);
+        let mut cache = Cache::read(&self.settings.cache_dirs, listing, Plugins::Others);
         let mut problem = cache.problem.take();
         if has_handovers && !cache.exists && listing.ready().next().is_some() {
             problem = Some(format!(
@@ -110,15 +109,17 @@ impl Reconciler {
                 self.settings.cache_dirs
             ));
         }
-        let containers = match has_imports || !cache.results.is_empty() {
+        let mut served = Served::of(listed);
+        // A failure of these calls must not stop the releases of this pass.
+        if let Err(error) = served.ask(session, listed, &cache.results).await {
+            problem = Some(error.to_string());
+        }
+        // Most nodes have only results of their default network, for which the runtime need not be asked.
+        let is_served = |result: &CachedResult| result.addresses.iter().any(|it| served.has(it));
+        let containers = match has_imports || cache.results.iter().any(is_served) {
             true => self.containers(listing, cache, session).await,
             false => Containers::default(),
         };
-        let mut served = Served::of(listed);
-        // A failure of these calls must not stop the releases of this pass.
-        if let Err(error) = served.ask(session, listed, &containers).await {
-            problem = Some(error.to_string());
-        }
         let mut left = plan(here, &listed.allocations, &served, &containers);
         let Some(stamp) = stamp else {
             let problem = problem.or_else(|| self.uncached(listed, &containers));
@@ -211,7 +212,7 @@ impl Reconciler {
         let listing = self.runtimes.list().await.ok().flatten();
         let is_listed = listing.is_some();
         let listing = listing.unwrap_or_default();
-        let cache = Cache::read(&self.settings.cache_dirs, &listing, &[WHEREABOUTS]);
+        let cache = Cache::read(&self.settings.cache_dirs, &listing, Plugins::Whereabouts);
         // Without a listing, nothing proves that a cached result is that of a dead container.
         let is_complete =
             cache.problem.is_none() && (is_listed || (cache.results.is_empty() && !cache.skipped));

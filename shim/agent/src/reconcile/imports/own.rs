@@ -9,8 +9,7 @@ use quorate_shim::ledger::Record;
 use quorate_shim::session::{EpochPolicy, Session};
 
 use super::Address;
-use super::cache::{Cache, CachedResult};
-use crate::install::NAME;
+use super::cache::{Cache, CachedResult, Plugins};
 use crate::reconcile::Reconciler;
 
 impl Reconciler {
@@ -20,7 +19,7 @@ impl Reconciler {
         session: &mut Session,
     ) -> io::Result<Vec<Record>> {
         let listing = self.runtimes.list().await.ok().flatten().unwrap_or_default();
-        let mut cache = Cache::read(&self.settings.cache_dirs, &listing, &[NAME]);
+        let mut cache = Cache::read(&self.settings.cache_dirs, &listing, Plugins::Quorate);
         if let Some(problem) = cache.problem {
             return Err(io::Error::other(problem));
         }

@@ -10,7 +10,7 @@ use quorate_proto::v1;
 use quorate_shim::reclaim::cluster::Listed;
 use quorate_shim::session::Session;
 
-use super::containers::Containers;
+use super::cache::CachedResult;
 use super::{Address, is_foreign};
 
 /// What the cluster serves, as far as it concerns this node.
@@ -32,17 +32,14 @@ impl Served {
         }
     }
 
-    /// Asks about the addresses that whereabouts has given here, and about the imported ones.
+    /// Asks about the addresses that other plugins have given here, and about the imported ones.
     pub(super) async fn ask(
         &mut self,
         session: &mut Session,
         listed: &Listed,
-        containers: &Containers,
+        results: &[CachedResult],
     ) -> Result<(), CallError> {
-        let cached = containers
-            .results()
-            .filter(|result| result.is_watched)
-            .flat_map(|result| result.addresses.clone());
+        let cached = results.iter().flat_map(|result| result.addresses.clone());
         let imported =
             listed.allocations.iter().filter(|one| is_foreign(one)).flat_map(Address::all_of);
         let unknown = cached.chain(imported).filter(|address| !self.has(address));

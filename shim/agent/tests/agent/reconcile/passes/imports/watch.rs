@@ -1,4 +1,4 @@
-//! Addresses that whereabouts gives outside a handover, and their DELs.
+//! Addresses that other plugins give outside a handover, and their DELs.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,17 +19,35 @@ fn watched(ids: &[&str]) -> (Node, Runtime) {
 }
 
 #[tokio::test]
-async fn only_addresses_of_whereabouts_that_the_cluster_serves_are_recorded() {
-    let (node, runtime) = watched(&["web", "other", "local"]);
-    cache(&node, "other", "net1", "10.1.0.1/24");
-    let ipam = json!({"type": "host-local", "subnet": "10.0.0.0/24"});
-    cache_with(&node, "local", "net1", &ipam, &json!({"ips": [{"address": "10.0.0.3/24"}]}));
-    for _repeated in 0..2 {
-        assert_eq!(held(&pass(&node, &runtime).await), ["web:net1:lan 10.0.0.1/24"]);
-        assert_eq!(
-            (node.cluster.state().confirmations, node.recorded()),
-            (1, vec!["web".to_owned()])
+async fn the_addresses_of_every_other_plugin_are_recorded_if_the_cluster_serves_them() {
+    let (node, runtime) = watched(&["web", "unserved", "local", "odd", "own"]);
+    cache(&node, "unserved", "net1", "10.1.0.1/24");
+    for (last, id, ipam) in [
+        (3, "local", json!({"type": "host-local", "subnet": "10.0.0.0/24"})),
+        (
+            4,
+            "odd",
+            json!({"type": "static", "space": "no", "addresses": [{"address": "10.0.0.4/24"}]}),
+        ),
+        (5, "own", json!({"type": "quorate", "range": "10.0.0.0/24"})),
+    ] {
+        cache_with(
+            &node,
+            id,
+            "net1",
+            &ipam,
+            &json!({"ips": [{"address": format!("10.0.0.{last}/24")}]}),
         );
+    }
+    for _repeated in 0..2 {
+        assert_eq!(
+            held(&pass(&node, &runtime).await),
+            ["local:net1:lan 10.0.0.3/24", "odd:net1:lan 10.0.0.4/24", "web:net1:lan 10.0.0.1/24"]
+        );
+        assert_eq!(node.recorded(), ["local", "odd", "web"]);
+        let state = node.cluster.state();
+        assert!(state.allocations.iter().all(|it| it.addresses[0].space == "default"));
+        assert_eq!(state.confirmations, 3);
     }
 }
 
