@@ -84,7 +84,7 @@ scenarios! {
     "stale-neighbour" => probes::stale_neighbour():
         "a pod comes back on a bridge with its addresses: a neighbour learns its new MAC address at once";
     "proxy-arp" => probes::proxy_arp():
-        "a router answers for every address: 16 are reserved, and pods start once it is corrected";
+        "a router answers for every address: the pod starts, and doctor names the network";
     "busy-bridge" => probes::busy_bridge():
         "120 pods start on a bridge, 60 at a time, and every address answers: no probe misses that";
     "silent-target" => probes::silent_target():

@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_testbed::wait::until_contains;
 use serde_json::json;
 
+use crate::runtime::agent::Visible;
 use crate::runtime::machine::Machine;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
@@ -166,6 +167,7 @@ pub(super) async fn proxy_arp(stage: &mut Stage) -> Result<()> {
     let lan = Lan::start(stage, "node-1", Network::macvlan("lan", &RANGES[..1]), &[]).await?;
     // Linux as a proxy ignores a sender without an address. It answers for a network that is local.
     shell(&lan.device, "ip route add local 10.83.0.0/24 dev lo")?;
+    stage.start_agent(lan.at, Visible::All).await?;
     stage.run(lan.at, &[Pod::new("web")]).await?;
     ensure!(addresses(stage).await? == ["10.83.0.1"], "the router counts as a device");
     let doctor =
@@ -192,9 +194,9 @@ pub(super) async fn busy_bridge(stage: &mut Stage) -> Result<()> {
     let machine = &stage.at(lan.at).machine;
     // This thread also forwards the calls to the replicas.
     let mut burst = tokio::process::Command::from(machine.command("sh")?);
-    let printed =
-        burst.args(["-c", BURST, &network.of_main_plugin().to_string()]).output().await?.stderr;
-    let answered = String::from_utf8(printed)?.matches("answers for every address").count();
+    burst.args(["-c", BURST, &network.of_main_plugin().to_string()]).output().await?;
+    let log = machine.output("cat", &["/var/lib/cni/quorate.log"])?;
+    let answered = log.matches("answers for every address").count();
     ensure!(answered == 120, "only {answered} of 120 probes got their answer");
     stage.check_count(1).await?;
     lan.end(stage).await?;

@@ -333,11 +333,17 @@ async fn a_released_settings_backup_can_be_restored() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_of_killed_replicas_is_replayed_by_the_rules_of_its_time() -> Result<()> {
+    let started = std::time::UNIX_EPOCH.elapsed()?;
     for format in KILLED {
         let sample = Sample::unpack(format)?;
         let mut cluster = sample.cluster().await?;
         sample.is_in(&cluster, &sample.printed()?).await?;
         ensure!(list(&cluster, "cluster version")?["clusterVersion"] == LOWEST_VERSION);
+        // A recovery would show the time of the last event as that of the last change that has survived.
+        let events = cluster.client().list_events(Default::default(), PATIENCE).await?.events;
+        let newest_ms =
+            events.iter().map(|event| u128::from(event.wall_ms)).max().context("no events")?;
+        ensure!(newest_ms < started.as_millis(), "the raise has left an event");
         upgrade(&mut cluster).await?;
         sample.is_in(&cluster, &sample.printed()?).await?;
     }
