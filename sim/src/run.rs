@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use futures::future::{join, join_all, try_join};
-use quorate_state::FORCED_REUSE_AFTER_MS;
+use quorate_state::{FORCED_REUSE_AFTER_MS, Record};
 
 use crate::cluster::Cluster;
 use crate::cluster::operator::GaveUp;
@@ -226,13 +226,18 @@ async fn refill(cluster: &Cluster) {
     // Cluster time stands still until a leader works, so the cool-down is counted from then.
     world::until(CHECK_EVERY, || working_term(cluster).is_some() && replicas_agree(cluster)).await;
     // After a disaster, a node's report may have created the pool, with the longest possible cool-down. Addresses that
-    // wait for a name take as long.
+    // wait for a name take as long, and so do those that an operator or the controller has freed.
     let some_wait = plan.services + plan.vms > 0 && plan.cool_down_ms > 0;
-    let rest = if plan.disaster.is_some() || some_wait || plan.whereabouts.is_some() {
-        FORCED_REUSE_AFTER_MS
-    } else {
-        plan.cool_down_ms
-    };
+    let may_be_used = |(_, record)| matches!(record, Record::Cooling(it) if it.may_be_used);
+    let leader = cluster.leader().and_then(|seat| cluster.replica(seat));
+    let some_come_last =
+        leader.is_some_and(|it| it.machine.read(|state| state.records().any(may_be_used)));
+    let rest =
+        if plan.disaster.is_some() || some_wait || some_come_last || plan.whereabouts.is_some() {
+            FORCED_REUSE_AFTER_MS
+        } else {
+            plan.cool_down_ms
+        };
     // Idle agents would take most of the time of a run.
     cluster.nodes().iter().for_each(Node::kill_agent);
     // The leader's clock may run a little slow.
