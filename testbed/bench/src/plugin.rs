@@ -82,7 +82,7 @@ pub(crate) struct Report {
     pub(crate) levels: Vec<Level>,
     /// An ADD and a pod with eight interfaces: through the agent, without it, and with the build in `--before`.
     ways: Ways,
-    /// What `probe` adds to the median of an ADD on a bridge.
+    /// What `probe` adds to the median of an ADD.
     pub(crate) probe_ms: f64,
     /// The peak memory of an ADD; `None` if GNU time is not installed.
     pub(crate) peak_rss_kib: Option<u64>,
@@ -211,15 +211,19 @@ fn measure(calls: usize, taken: usize, ours: &[Plugin], peer: Option<&HostLocal>
     Ok(Level { taken, quorate, host_local, p50_ratio, p99_ratio })
 }
 
-/// The pod's interface is down, as under the `bridge` plugin, and nothing answers.
+/// The pod's interface is down, and nothing answers. Under `macvlan`, an ADD without a probe sends no announcement.
 fn cost_of_probe(cluster: &Cluster, binary: &Path) -> Result<f64> {
     let (node, pod) = (cluster.node("probing")?, Namespace::create()?);
     pod.ip("link add bridge up type bridge")?;
     pod.ip("link add port up master bridge type veth peer name eth0")?;
     let (binary, netns) = (install(binary, node.folder())?, &pod.path());
     let median = |probe: bool| {
-        let plugin =
-            node.plugin_with(binary.clone(), NETWORK, json!({"range": RANGE, "probe": probe}))?;
+        let plugin = node.plugin_under(
+            "macvlan",
+            binary.clone(),
+            NETWORK,
+            json!({"range": RANGE, "probe": probe}),
+        )?;
         let mut outcomes = Vec::new();
         for container in (0..TURN).map(|call| format!("probe-{probe}-{call}")) {
             let add = plugin.run(Call { netns, ..Call::new("ADD", &container) })?;
