@@ -231,7 +231,7 @@ async fn addresses_of_whereabouts_in_a_pool_call_for_a_takeover() -> Result<()> 
     let finding = pools()["findings"][0].take();
     assert!(finding["severity"] == "warning" && finding.to_string().contains("default:a"));
     let console = Console::start(&cluster, &["--no-browser"]).await?;
-    assert!(console.get("").await?.1.contains("#whereabouts-assigns-addresses-of-a-pool"));
+    assert!(console.get("").await?.1.contains("#another-plugin-assigns-addresses-of-a-pool"));
 
     let handover =
         v1::Handover { cidr: "10.1.0.0/24".into(), returned: true, ..Default::default() };
