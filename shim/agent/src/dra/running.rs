@@ -91,7 +91,10 @@ impl RunningPods {
         let request = v1::GetAttachmentRequest { attachment: Some(own.to_wire()), caller: None };
         let answer = Box::pin(client.get_attachment(request, limit)).await.ok()?;
         let allocation = answer.allocation.unwrap_or_default();
-        Some(of_this_boot(allocation.pod.unwrap_or_default().uid, &allocation.boot_id))
+        let holder = of_this_boot(allocation.pod.unwrap_or_default().uid, &allocation.boot_id);
+        // After a return to a snapshot, the cluster can name a pod of the time that was undone.
+        let is_undone = allocation.latest.is_some_and(|stamp| stamp.boot_ns > kernel::boot_ns());
+        (holder == Holder::None || !is_undone).then_some(holder)
     }
 
     /// Whether a holder runs, or a runtime does not answer.
