@@ -238,6 +238,8 @@ async fn the_cached_results_of_a_real_cluster_give_the_addresses_of_its_interfac
         let folder = states.join(state);
         let (node, runtime) = without_handover(&[]);
         node.cluster.serve("", v1::Service::Served);
+        // The default network, which has host-local.
+        node.cluster.serve("10.244.", v1::Service::Unspecified);
         let mut sandboxes = Vec::new();
         for part in ["results", "multus/results"] {
             for entry in fs::read_dir(folder.join(name).join(part)).unwrap().map(Result::unwrap) {
