@@ -56,7 +56,7 @@ async fn a_large_import_is_replicated_and_survives_a_restore() -> Result<()> {
         client.allocate(allocate(&attachment("n1", "blue", container), RANGE), PATIENCE)
     };
     assert_eq!(add("a").await?.allocation.context("an address")?.addresses[0].cidr, "10.1.2.3/15");
-    refused(add("b").await, "the handover of 10.0.0.0/15");
+    refused(add("b").await, "the range is in a handover");
     cluster.agreement().await?;
 
     let file = cluster.backup()?;
