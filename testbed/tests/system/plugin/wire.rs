@@ -17,13 +17,15 @@ const POD_MAC: &str = "02:00:00:00:00:01";
 /// Answers each ARP request on `lan` whose destination begins as its first argument does, with the frame in its second. It ends
 /// with its standard input.
 const SWITCH: &str = r#"
-import select, socket, sys
+import contextlib, select, socket, sys
 lan = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0806))
 lan.bind(("lan", 0))
 print("ready", flush=True)
 while lan in select.select([lan, sys.stdin], [], [])[0]:
     if lan.recv(128).startswith(bytes.fromhex(sys.argv[1])):
-        lan.send(bytes.fromhex(sys.argv[2]))
+        # The plugin lowers the pod's interface as soon as it knows enough, and a late answer is then dropped.
+        with contextlib.suppress(OSError):
+            lan.send(bytes.fromhex(sys.argv[2]))
 "#;
 const BROADCASTS: &str = "ffffffffffff";
 const ALL: &str = "";
