@@ -73,6 +73,10 @@ include!(concat!(env!("OUT_DIR"), "/rpcs.rs"));
 /// address of another one. It is stored in the replicated state and must never change.
 pub const CONFLICT_NOTE: &str = "used without owning it, end that and then delete this:";
 
+/// The lowest cluster version at which this build decides new commands. Data of an earlier version is replayed, and then
+/// raised to this one.
+pub const LOWEST_VERSION: u32 = 4;
+
 /// Whether a reservation with this note keeps back an address that a container uses without owning it.
 pub fn is_conflict_note(note: &str) -> bool {
     note.contains(CONFLICT_NOTE)

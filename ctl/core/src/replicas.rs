@@ -32,9 +32,8 @@ pub async fn look(session: &Session) -> Result<(Look, Answering<'_>)> {
             .await
             .map(|answer| (replica, answer))
     };
-    let is_refusal = |error: &CallError| {
-        matches!(error.code, Code::Unimplemented | Code::PermissionDenied | Code::Unauthenticated)
-    };
+    let is_refusal =
+        |error: &CallError| matches!(error.code, Code::PermissionDenied | Code::Unauthenticated);
     let (mut answers, mut by_name) = (Vec::new(), BTreeMap::new());
     for answer in
         join_all(session.endpoints.iter().map(|it| inspect(session.client.only(it)))).await

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_proto::LOWEST_VERSION;
 use quorate_proto::v1::{self, GetStatusResponse};
 use quorate_text::duration::roughly;
 use tonic::Code;
@@ -163,9 +164,6 @@ pub(super) fn members(survey: &Survey) -> Check {
         .find(&problems::NOT_ASKED, unasked(survey))
         .find(&problems::FEW_VOTERS, too_few)
 }
-
-/// The lowest cluster version at which replicas of this release answer.
-const LOWEST_VERSION: u32 = 4;
 
 pub(super) fn versions(survey: &Survey) -> Check {
     let releases: BTreeSet<&String> = survey.statuses().map(|status| &status.version).collect();

@@ -34,7 +34,7 @@ use diff::Diff;
 /// default. Pools and reservations that are not in the file stay, unless you give --prune.
 ///
 /// The file is YAML or JSON, or CSV with reservations. quoratectl pool list -o yaml writes one, and
-/// docs/operate/declare.md in the manual explains its keys and columns.
+/// docs/operate/declare.md in the manual explains its keys, and spreadsheets.md the columns.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:

@@ -49,7 +49,7 @@ pub(in crate::api) async fn add_past<RT: Runtime>(
     Ok(response)
 }
 
-/// The events in which the address changed hands. Older clients know no others.
+/// The events in which the address changed hands.
 fn filter(request: &v1::GetAddressRequest) -> Result<Filter, Malformed> {
     use EventKind::{Aborted, Allocated, Collected, Lost, Released, Retired, TakenOver};
     let (space, address) = (request.space.clone(), request.address.clone());

@@ -6,6 +6,4 @@
 /// The highest cluster version that this build supports.
 pub const VERSION: u32 = 5;
 
-/// The lowest cluster version at which this build decides new commands. Data of an earlier version is replayed, and then
-/// raised to this one.
-pub const LOWEST_VERSION: u32 = 4;
+pub use quorate_proto::LOWEST_VERSION;

@@ -262,7 +262,7 @@ pub(crate) async fn the_address_of_a_running_pod_is_given_again(
     quorate: &mut Installation,
 ) -> Result<()> {
     release_by_force(&quorate.cluster)?;
-    // Earlier plugins keep no such links, and do not see that the address is in use on their node.
+    // Without these links, the plugin does not see that the address is in use on their node.
     fs::remove_dir_all(quorate.node.state().join("users"))?;
     let args = "IP=10.9.0.1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web";
     quorate.call_with("ADD", 1, args)?.succeeded()?;
