@@ -129,6 +129,18 @@ pub enum Bug {
     TrustsUnusedAddress,
     /// The plugin says that a pod was alone on its address, although it has skipped the probe.
     TrustsSkippedProbe,
+    /// The leader has no doubt after all replicas have started.
+    TrustsRestartedCluster,
+    /// The addresses of a new pool are not in doubt.
+    TrustsNewPool,
+    /// No address is in doubt because of an unreported node.
+    TrustsUnreportedNode,
+    /// Pods get the addresses that an unreported node probably uses, once the upper half is full.
+    AssignsLowerHalf,
+    /// An address is not in doubt although its network has it in another space.
+    TrustsChangedSpace,
+    /// The plugin uses an address that is in doubt, although it has not probed.
+    IgnoresDoubt,
     /// The controller goes on without a node that Kubernetes calls ready.
     SkipsReadyNode,
     /// An empty replica forms a cluster of those that answer, even if they are a minority.

@@ -68,3 +68,5 @@ pub const MAX_SHOWN_IN_LIST: usize = 50_000;
 pub const MAX_ANSWERS_OF_MAC: usize = 16;
 /// Most addresses of a space that probes reserve.
 pub const MAX_ANSWERS: usize = 1_024;
+/// Most retired machines that a node keeps for a recovery.
+pub const MAX_RETIREMENTS: usize = 64;

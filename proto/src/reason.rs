@@ -18,6 +18,9 @@ pub const INTERNAL: &str = "INTERNAL";
 pub const NO_POOL_FITS: &str = "NO_POOL_FITS";
 /// The reason of an ADD that the plugin has given up, because a device has answered its probe. No call fails with it.
 pub const ADDRESS_ANSWERS: &str = "ADDRESS_ANSWERS";
+/// A running pod may already use the address that an ADD would get. The plugin gives up with this reason if it cannot probe.
+/// It is also a [`CAUSE`] of the reason [`Reason::Recovering`].
+pub const IN_DOUBT: &str = "IN_DOUBT";
 
 /// An operator's call would free addresses under running pods. The [`CAUSE`] of the reason [`Reason::AddressTaken`].
 pub const PODS_RUNNING: &str = "PODS_RUNNING";
@@ -97,7 +100,8 @@ reasons! {
     /// The node's machine was retired and has not been accepted since; metadata `node`,
     /// `machine_id`, and for a report `incarnation`.
     NodeRetired = "NODE_RETIRED", Refused;
-    /// The cluster is recovering: it assigns no new address until every node has reported.
+    /// The cluster is recovering: it assigns no new address until every node has reported. See also
+    /// [`IN_DOUBT`].
     Recovering = "RECOVERING", Refused;
     /// A recovery cannot end, or a handover cannot go on, since nodes have not reported; metadata
     /// `count`, `nodes`.
@@ -149,8 +153,11 @@ reasons! {
 impl Reason {
     /// The code for people, given the metadata [`CAUSE`].
     pub fn name(self, cause: Option<&String>) -> &'static str {
-        let is_unfit = self == Reason::PoolExhausted && cause.is_some_and(|it| it == NO_POOL_FITS);
-        if is_unfit { NO_POOL_FITS } else { self.as_str() }
+        match (self, cause.map(String::as_str)) {
+            (Reason::PoolExhausted, Some(NO_POOL_FITS)) => NO_POOL_FITS,
+            (Reason::Recovering, Some(IN_DOUBT)) => IN_DOUBT,
+            _ => self.as_str(),
+        }
     }
 }
 

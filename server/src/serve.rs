@@ -33,6 +33,7 @@ use crate::connection::Connection;
 use crate::health::HealthService;
 use crate::http::{self, Http, Secure};
 use crate::metrics::{self, Calls};
+use crate::nodes::checks::Checks;
 use crate::nodes::controllers::Controllers;
 use crate::raft;
 use crate::raft::replica::Replica;
@@ -136,6 +137,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     edge.certificate = secured.as_ref().map(|secured| secured.server.clone());
     edge.node_authority.clone_from(&node_authority);
     edge.set_min_silence(Duration::from_secs(settings.min_silence_s));
+    edge.checks = Checks::new(Duration::from_secs(settings.wait_for_agents_s));
     edge.expects_backup_s = settings.backup_max_age_s;
     edge.controllers = Controllers::expecting(settings.expected_controller.clone());
     metrics::register(&mut registry, &edge);

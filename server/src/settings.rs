@@ -127,6 +127,13 @@ pub struct Settings {
           value_parser = clap::value_parser!(u64).range(1..=366 * 86_400))]
     pub min_silence_s: u64,
 
+    /// After a start of all replicas and for a new pool, the agents check their containers, and an ADD that cannot probe waits
+    /// for that. This is the longest wait for one agent. With 0, such an ADD can get an address that is in use.
+    #[arg(long, env = "QUORATE_WAIT_FOR_AGENTS_S", value_name = "S",
+          default_value_t = crate::nodes::checks::WAIT_FOR_AGENTS_S,
+          value_parser = clap::value_parser!(u64).range(..=3_600))]
+    pub wait_for_agents_s: u64,
+
     /// Serve without TLS, on loopback addresses only. Every caller is an administrator.
     #[arg(long, env = "QUORATE_INSECURE")]
     pub insecure: bool,

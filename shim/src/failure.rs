@@ -11,13 +11,13 @@ use quorate_client::error::name;
 use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::error::cut;
 use quorate_proto::limits::MAX_REMEDY_CHARS;
-use quorate_proto::reason::{CAUSE, Effect, NO_POOL_FITS, Reason};
+use quorate_proto::reason::{CAUSE, Effect, IN_DOUBT, NO_POOL_FITS, Reason};
 
 use crate::breaker::ADD_BUDGET;
 
-/// Why a claim's ADD fails after old volumes. The agent looks for this text.
+/// Why a repeated ADD fails after old volumes. For a claim, the agent looks for this text.
 pub const LOST_DATA: &str =
-    "the cluster has earlier addresses for this claim than the node, so it has lost data";
+    "the cluster has earlier addresses for this interface than the node, so it has lost data";
 /// Most characters of the pool names in a message, to leave room for reason and remedy in the first 120.
 const LABEL_CHARS: usize = 32;
 
@@ -202,7 +202,7 @@ fn details(error: &CallError) -> String {
     let of = |key: &str| error.metadata.get(key).map_or("?", String::as_str);
     let Some(reason) = error.reason else { return error.message.clone() };
     match reason {
-        _ if is_unfit(error) => error.message.clone(),
+        _ if [NO_POOL_FITS, IN_DOUBT].contains(&self::reason(error)) => error.message.clone(),
         Reason::PoolExhausted => {
             format!("{}/{} used, {} cooling", of("allocated"), of("capacity"), of("cooling"))
         }

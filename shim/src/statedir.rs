@@ -13,7 +13,7 @@
 //! | `spool/.lock` | once | locked (flock) by the run that delivers |
 //! | `spool/*.bad` | renamed | entries that can never be delivered, for an operator to look at |
 //! | `imported/` | by the agent | one file for each running pod with addresses of another plugin: [`crate::imported`] |
-//! | `certificate`, `retired` | by the agent | the node's own certificate; a mark that this machine was retired |
+//! | `certificate`, `retired`, `retirements` | by the agent | the node's own certificate; a mark that this machine was retired; other retired machines |
 //! | `breaker` | atomically | since when the cluster is unreachable: [`crate::breaker`] |
 //! | `leader` | atomically | the last known leader, written by `quorate-client` |
 //! | `other-clusters/*/` | | the same files for other clusters, and their `servers`: [`crate::clusters`] |

@@ -8,6 +8,7 @@ use futures::future::{join, join_all, try_join};
 use quorate_state::{FORCED_REUSE_AFTER_MS, Record};
 
 use crate::cluster::Cluster;
+use crate::cluster::WAIT_FOR_AGENTS;
 use crate::cluster::operator::GaveUp;
 use crate::cluster::skipped::SkippedNode;
 use crate::event::{Event, RunEvent};
@@ -118,6 +119,8 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
         return Box::pin(cluster.heal_repeatedly()).await;
     }
     cluster.make_pools().await?;
+    // The agents' time to connect to a new cluster would take a good part of the load.
+    world::sleep(WAIT_FOR_AGENTS / 12).await;
     let mut skipped = SkippedNode::start(&cluster).await?;
     cluster.record_leader();
     pods::start(&cluster);
@@ -201,6 +204,7 @@ async fn recover(cluster: &Cluster) {
         }
         cluster.record(RunEvent::Settled);
         cluster.finish_late_recovery().await;
+        cluster.accept_risks(|_| true).await.unwrap_or_default();
         cluster.abandon_takeover().await;
         refill(cluster).await;
         for seat in 0..cluster.size() {
@@ -251,7 +255,13 @@ async fn refill(cluster: &Cluster) {
     world::until(CHECK_EVERY, || node.is_done(since)).await;
     let blue = plan.whereabouts.map(|network| (Network::Blue, network.addresses.into()));
     for (network, wanted) in [(Network::Storage, wanted)].into_iter().chain(blue) {
-        let given = kubelet::refill(&node, network, wanted).await;
+        let mut given = kubelet::refill(&node, network, wanted).await;
+        // The first ADD in a pool waits for the agents that were just killed.
+        if given.is_none() {
+            world::sleep(WAIT_FOR_AGENTS * 11 / 10).await;
+            given = kubelet::refill(&node, network, wanted).await;
+        }
+        let given = given.unwrap_or_default();
         cluster.record(RunEvent::Refilled { wanted: wanted.into(), given });
     }
 }

@@ -1183,7 +1183,7 @@ rows:
     ipam: {range: 10.0.0.0/8}
     steps:
       - {run: ADD a, ips: [10.0.0.1/8]}
-      - {run: ADD b, ipam: {network_name: "{row}-testnetwork"}, ips: [10.0.0.1/8], held: [10.0.0.1 a], heldIn: {"{row}-testnetwork": [10.0.0.1 b]}}
+      - {run: ADD b, config: {name: "{row}-b"}, ipam: {network_name: "{row}-testnetwork"}, ips: [10.0.0.1/8], held: [10.0.0.1 a], heldIn: {"{row}-testnetwork": [10.0.0.1 b]}}
   - id: K3
     shows: nodes share a range
     ipam: {range: 10.0.0.0/8, node_slice_size: /10}
@@ -1209,12 +1209,14 @@ rows:
     ipam: {range: 10.0.0.0/8, network_name: "{row}-a-10.0.0.0"}
     steps:
       - {run: ADD a, ips: [10.0.0.1/8]}
-      - {run: ADD b, ipam: {network_name: "{row}-a"}, ips: [10.0.0.1/8]}
+      - {run: ADD b, config: {name: "{row}-b"}, ipam: {network_name: "{row}-a"}, ips: [10.0.0.1/8]}
       - run: ADD c
+        config: {name: "{row}-c"}
         ipam: {network_name: "{row}", range: 10.0.0.0/24}
         ips: [10.0.0.1/24]
         heldIn: {"{row}-a-10.0.0.0": [10.0.0.1 a], "{row}-a": [10.0.0.1 b], "{row}": [10.0.0.1 c]}
       - run: DEL b
+        config: {name: "{row}-b"}
         ipam: {network_name: "{row}-a"}
         stdout: ""
         heldIn: {"{row}-a-10.0.0.0": [10.0.0.1 a], "{row}-a": [], "{row}": [10.0.0.1 c]}

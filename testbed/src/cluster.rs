@@ -51,6 +51,8 @@ pub struct Config {
     /// Whether heartbeats and elections take four times as long as usual, unless `arguments` set them. A cluster
     /// without optimisation then needs far less processor time at rest, and keeps its leader on a busy machine.
     pub slow_heartbeats: bool,
+    /// Whether an ADD that cannot probe waits for the agents' checks, as by default. That takes 5 s after each start.
+    pub waits_for_agents: bool,
     /// Whether to use TLS. Plain text works on loopback only.
     pub tls: bool,
     /// The location of each replica, by position; on loopback, in the cluster's own folder, by default.
@@ -70,6 +72,7 @@ impl Default for Config {
             initial_members: None,
             show_logs: true,
             slow_heartbeats: true,
+            waits_for_agents: false,
             tls: false,
             locations: Vec::new(),
             binaries: None,
@@ -81,7 +84,12 @@ impl Default for Config {
 impl Config {
     /// For programs that measure a cluster or inject faults: the usual timing, and no logs at the end.
     pub fn as_deployed() -> Config {
-        Config { show_logs: false, slow_heartbeats: false, ..Config::default() }
+        Config {
+            show_logs: false,
+            slow_heartbeats: false,
+            waits_for_agents: true,
+            ..Config::default()
+        }
     }
 
     /// The default, with further arguments of each replica, separated by blanks.
@@ -166,6 +174,9 @@ impl Cluster {
                         .environment
                         .push((format!("QUORATE_NODE_CA_{name}"), file.display().to_string()));
                 }
+            }
+            if !config.waits_for_agents {
+                location.environment.push(("QUORATE_WAIT_FOR_AGENTS_S".into(), "0".into()));
             }
             let transport = match &security {
                 None => vec!["--insecure".to_owned()],

@@ -22,6 +22,7 @@ use super::{audit, status};
 use crate::codec;
 use crate::enrolment::authority::NodeAuthority;
 use crate::nodes::agents::Agents;
+use crate::nodes::checks::{Checks, WAIT_FOR_AGENTS_S};
 use crate::nodes::contacts::Contacts;
 use crate::nodes::controllers::Controllers;
 use crate::nodes::deleted::{DeletedNodes, MIN_SILENCE_S};
@@ -55,6 +56,8 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub contacts: Contacts,
     /// The last status of each agent, while this replica leads.
     pub agents: Agents,
+    /// The agents for which a doubt waits, while this replica leads.
+    pub checks: Checks,
     /// The nodes that Kubernetes no longer has, while this replica leads.
     pub deleted: DeletedNodes,
     /// The machines that run pods, by the time of [`Edge::uptime`].
@@ -106,6 +109,7 @@ impl<RT: Runtime> Clone for Edge<RT> {
             access: self.access.clone(),
             contacts: self.contacts.clone(),
             agents: self.agents.clone(),
+            checks: self.checks.clone(),
             deleted: self.deleted.clone(),
             living: self.living.clone(),
             started: self.started,
@@ -133,6 +137,7 @@ impl<RT: Runtime> Edge<RT> {
             access,
             contacts: Contacts::default(),
             agents: Agents::default(),
+            checks: Checks::new(Duration::from_secs(WAIT_FOR_AGENTS_S)),
             deleted: DeletedNodes::new(Duration::from_secs(MIN_SILENCE_S)),
             living: LivingMachines::new(Duration::from_secs(MIN_SILENCE_S)),
             started: Moment::<RT>::now(),

@@ -8,6 +8,7 @@ use quorate_proto::storage::v1::command::Command;
 use quorate_proto::{resource_claim, v1};
 use quorate_state::access::Standing;
 use quorate_state::command::ProbeAnswer;
+use quorate_state::outcome::Vacancy;
 use quorate_state::types::{AttachmentKey, NodeKey};
 use quorate_state::{Done, Refusal, State};
 use tonic::{Request, Status};
@@ -16,7 +17,7 @@ use super::access::{FORWARDED_BY, validity};
 use super::edge::{Call, Edge};
 use super::privacy::Privacy;
 use super::route::{self, Answer, Handler, Reply, Route};
-use super::{loss, status};
+use super::{doubt, loss, status};
 use crate::codec::{command, handover, pages, parse, view};
 use crate::nodes::agents::valid_check;
 use crate::raft::replica::Leading;
@@ -35,9 +36,15 @@ impl Handler for v1::AllocateRequest {
         hear(edge, &node, &self.machine_id);
         check_caller(edge, call, &self.caller, &node).await?;
         check_not_retired(edge, call)?;
+        if self.is_in_ledger
+            && let key = parse::attachment("attachment", &self.attachment)?
+            && edge.replica.machine.read(|state| state.allocation(&key).is_none())
+        {
+            Box::pin(doubt::wait_after_start(edge, call)).await?;
+        }
         let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
         let done = outcome.map_err(|refusal| not_allocated(edge, call, &self, &refusal))?;
-        let Done::Allocated { mut allocation, fresh, sources, is_vacated } = done else {
+        let Done::Allocated { mut allocation, fresh, sources, vacancy } = done else {
             return Err(status::unexpected(&done));
         };
         if self.slots.iter().any(|slot| slot.choices.len() > 1)
@@ -53,9 +60,11 @@ impl Handler for v1::AllocateRequest {
             let machine = &edge.replica.machine;
             allocation = machine.read(|state| state.with_routes_of_pools(&add, &allocation)).into();
         }
+        let doubt = doubt::about(edge, call, &allocation, vacancy).await;
+        let vacated = vacancy == Vacancy::Vacated && doubt.is_none();
         let allocation = Some(view::allocation(&allocation));
         let sources = sources.into_iter().map(|it| view::address_source(it).into()).collect();
-        Ok(v1::AllocateResponse { header, allocation, fresh, sources, vacated: is_vacated })
+        Ok(v1::AllocateResponse { header, allocation, fresh, sources, vacated, doubt })
     }
 
     async fn receive<RT: Runtime>(edge: &Edge<RT>, request: Request<Self>) -> Reply<Self> {
@@ -227,8 +236,11 @@ impl Handler for v1::GetAttachmentRequest {
         let key = parse::attachment("attachment", &self.attachment)?;
         edge.linearize(call).await?;
         let (header, found) = edge.read(|state| state.allocation(&key));
-        let allocation = found.map(|allocation| view::allocation(&allocation));
-        Ok(v1::GetAttachmentResponse { header, allocation })
+        let Some(found) = found else {
+            return Ok(v1::GetAttachmentResponse { header, allocation: None, doubt: None });
+        };
+        let doubt = doubt::about(edge, call, &found, Vacancy::Unknown).await;
+        Ok(v1::GetAttachmentResponse { header, allocation: Some(view::allocation(&found)), doubt })
     }
 }
 
@@ -249,7 +261,12 @@ impl Handler for v1::PingRequest {
         edge.linearize(call).await?;
         let now = edge.replica.cluster_time();
         let (header, full) = edge.read(|state| state.full(node.as_ref(), &space, &slots, now));
-        Ok(v1::PingResponse { header, full: full.into_iter().map(view::full_slot).collect() })
+        let (check, next_ms) = match (node, &self.checked) {
+            (Some(node), Some(checked)) => doubt::on_ping(edge, call, node, checked).await,
+            _ => (None, 0),
+        };
+        let full = full.into_iter().map(view::full_slot).collect();
+        Ok(v1::PingResponse { header, full, check, next_ms })
     }
 
     async fn receive<RT: Runtime>(edge: &Edge<RT>, request: Request<Self>) -> Reply<Self> {
@@ -367,6 +384,9 @@ impl Handler for v1::ReportRequest {
             .read(|state| state.check_machine(&report.node, &report.machine_id));
         let is_retired = machine.is_err() || check_not_retired(edge, call).is_err();
         let retired = (is_retired || known.recovering.is_none()).then_some(is_retired);
+        let retirements = (report.begun.is_empty())
+            .then(|| edge.replica.machine.read(|state| state.retirements(&report.node.cluster)))
+            .flatten();
         Ok(v1::ReportResponse {
             header,
             differences,
@@ -375,6 +395,7 @@ impl Handler for v1::ReportRequest {
             retired,
             fingerprint,
             awaited,
+            retirements: retirements.map(view::retirements),
         })
     }
 }

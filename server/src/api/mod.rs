@@ -5,7 +5,8 @@
 //! - `admin`: the services for people and tools.
 //! - `history`: their calls that read the log of changes.
 //! - `enrolment`: the calls by which nodes get their certificates.
-//! - `ipam`: the service for nodes; `privacy`: what its answers leave out; `loss`: sees from its calls that data is lost.
+//! - `ipam`: the service for nodes; `doubt`: what its answers say about pods that the cluster may not know.
+//! - `privacy`: what its answers leave out; `loss`: sees from its calls that data is lost.
 //! - [`peer`]: the service for other replicas.
 //! - `streamed`: calls that come in a stream.
 //! - `route`: brings each call to its handler, on this replica or on the leader.
@@ -17,6 +18,7 @@
 pub mod access;
 mod admin;
 mod audit;
+mod doubt;
 mod edge;
 mod enrolment;
 mod history;

@@ -63,6 +63,7 @@ fn version_of(command: &storage::Command) -> u32 {
         Some(Command::RaiseVersion(version) | Command::Birth(storage::Birth { version, .. })) => {
             *version
         }
+        Some(Command::PoolsChecked(_) | Command::SkipNodeByForce(_)) => 5,
         _ => LOWEST_VERSION,
     }
 }

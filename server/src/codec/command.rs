@@ -5,16 +5,17 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_proto::limits::{
-    MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_SHOWN, MAX_SLOTS, MAX_VICTIMS,
+    MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_RETIREMENTS, MAX_SHOWN, MAX_SLOTS, MAX_VICTIMS,
 };
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::access::AccessCommand;
 use quorate_state::command::{
     Allocate, Collect, Command, DeclaredPool, InlineRange, NodeReport, PoolChoice, PoolSpec,
-    ProbeAnswer, Release, ReportedAddress, ReportedAttachment, ReservationSpec, Slot,
+    ProbeAnswer, Release, ReportedAddress, ReportedAttachment, ReservationSpec, Retirements, Slot,
 };
 use quorate_state::types::{
-    AddressKey, AttachmentKey, Dns, Kept, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp,
+    AddressKey, AttachmentKey, Dns, Kept, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route,
+    Stamp,
 };
 
 use super::parse::{self, Malformed, bounded, optional_name, required};
@@ -43,6 +44,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::Import(request) => Command::Import(handover::import(request)?),
         Message::ConfirmImports(request) => Command::ConfirmImports(handover::confirm(request)?),
         Message::AgentChecked(checked) => handover::agent_checked(checked)?,
+        Message::PoolsChecked(at) => Command::PoolsChecked(revision_of(*at)),
         Message::Enrol(enrol) => AccessCommand::Enrol(access::enrol(enrol)?).into(),
         Message::Invite(invite) => access::invite(invite)?.into(),
         Message::Revoke(revoke) => access::revoke(revoke)?.into(),
@@ -70,9 +72,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             },
             silent_at: parse::revision(&retire.silent_at),
         },
-        Message::ReleaseSubnets(node) => {
-            Command::ReleaseSubnets(parse::node("node", &Some(node.clone()))?)
-        }
+        Message::ReleaseSubnets(node) => Command::ReleaseSubnets(node_of(node)?),
         Message::AcceptNode(accept) => Command::AcceptNode {
             node: parse::node("node", &accept.node)?,
             machine_id: parse::name("machine_id", &accept.machine_id)?,
@@ -83,7 +83,8 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             incarnation: parse::name("incarnation", &begin.incarnation)?,
         },
         Message::CloseRecovery(of) => Command::CloseRecovery(parse::name("incarnation", of)?),
-        Message::ExcuseNode(node) => Command::SkipNode(parse::node("node", &Some(node.clone()))?),
+        Message::ExcuseNode(node) => Command::SkipNode(node_of(node)?),
+        Message::SkipNodeByForce(node) => Command::SkipNodeByForce(node_of(node)?),
         Message::SkipSilentNode(request) => skip_silent_node(request)?,
         Message::FinishRecovery(request) => finish_recovery(request)?,
         Message::RaiseVersion(version) => Command::RaiseVersion(*version),
@@ -94,6 +95,14 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             recovering: birth.recovering,
         },
     })
+}
+
+fn node_of(node: &v1::Node) -> Result<NodeKey, Malformed> {
+    parse::node("node", &Some(node.clone()))
+}
+
+fn revision_of(v1::Revision { index, position }: v1::Revision) -> Revision {
+    Revision { index, position }
 }
 
 fn skip_silent_node(request: &v1::SkipSilentNodeRequest) -> Result<Command, Malformed> {
@@ -423,7 +432,16 @@ pub fn report(request: &v1::ReportRequest) -> Result<NodeReport, Malformed> {
         waits: request.waits,
         unclear: request.unclear,
         begun: optional_name("incarnation", &request.incarnation)?,
+        retirements: request.retirements.as_ref().map(retirements).transpose()?.unwrap_or_default(),
     })
+}
+
+fn retirements(message: &v1::Retirements) -> Result<Retirements, Malformed> {
+    let machines =
+        parse::each("retirements.machines", &message.machines, MAX_RETIREMENTS, |field, it| {
+            Ok((parse::name(field, &it.name)?, parse::name(field, &it.machine_id)?))
+        })?;
+    Ok(Retirements { revision: parse::revision(&message.revision).unwrap_or_default(), machines })
 }
 
 /// An attachment that must be of the calling node.

@@ -39,6 +39,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             foreign_wall_ms: pool.foreign_wall_ms,
             stands_for: pool.stands_for.clone(),
             keeps_old_order: pool.keeps_old_order,
+            first_add: pool.first_add.map(view::revision),
             ranges: pool.ranges.iter().map(encode_range).collect(),
             upper_halves: pool.upper_halves.iter().copied().map(address_bytes).collect(),
         }
@@ -112,6 +113,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 last_loss: parse::revision(&record.last_loss),
                 basis: record.basis.map(parse::basis).map(Arc::new),
                 is_closed: record.closed,
+                pools_checked: parse::revision(&record.pools_checked),
             })
         }
         Key::Pool(_) => Record::Pool(Arc::new(decode_pool(bytes)?)),
@@ -182,6 +184,7 @@ fn cluster_record(cluster: &Cluster) -> storage::ClusterRecord {
         last_loss: cluster.last_loss.map(view::revision),
         basis: cluster.basis.as_deref().map(view::basis),
         closed: cluster.is_closed,
+        pools_checked: cluster.pools_checked.map(view::revision),
     }
 }
 
@@ -197,6 +200,7 @@ fn decode_pool(bytes: &[u8]) -> Result<Pool, RecordError> {
         foreign_wall_ms: record.foreign_wall_ms,
         stands_for: record.stands_for,
         keeps_old_order: record.keeps_old_order,
+        first_add: parse::revision(&record.first_add),
         ranges: record.ranges.into_iter().map(decode_range).collect::<Result<_, _>>()?,
         upper_halves: record
             .upper_halves
@@ -223,6 +227,8 @@ fn encode_node(node: &Node) -> storage::NodeRecord {
         awaits_retired: node.awaits_retired,
         reports_from: node.reports_from.map(view::revision),
         had_addresses: node.had_addresses,
+        is_risk_accepted: node.is_risk_accepted,
+        accepted: node.accepted.map(view::revision),
     }
 }
 
@@ -242,6 +248,8 @@ fn decode_node(record: storage::NodeRecord) -> Node {
         awaits_retired: record.awaits_retired,
         reports_from: parse::revision(&record.reports_from),
         had_addresses: record.had_addresses,
+        is_risk_accepted: record.is_risk_accepted,
+        accepted: parse::revision(&record.accepted),
     }
 }
 

@@ -1,9 +1,10 @@
 //! What programs learn about a refusal of the state machine.
 
-use quorate_proto::reason::{CAUSE, NO_POOL_FITS, Reason};
+use quorate_proto::reason::{CAUSE, IN_DOUBT, NO_POOL_FITS, Reason};
 use quorate_state::Refusal;
 use quorate_state::access::AccessRefusal;
 use quorate_state::outcome::Unfit;
+use quorate_state::placement::UNREPORTED_REMEDY;
 use quorate_state::types::PoolKey;
 use tonic::Code;
 
@@ -41,7 +42,9 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         Refusal::Retired { .. } => (Code::FailedPrecondition, Reason::NodeRetired),
         // Callers of all releases try again, or spool their release.
         Refusal::Closed => (Code::Unavailable, Reason::NoLeader),
-        Refusal::Recovering => (Code::FailedPrecondition, Reason::Recovering),
+        Refusal::Recovering | Refusal::KeptForUnreported => {
+            (Code::FailedPrecondition, Reason::Recovering)
+        }
         Refusal::NodesSilent { .. } | Refusal::NodesUnchecked { .. } => {
             (Code::FailedPrecondition, Reason::NodesSilent)
         }
@@ -70,7 +73,11 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
 
 /// The reason of a refusal, for people.
 pub fn name(refusal: &Refusal) -> &'static str {
-    if matches!(refusal, Refusal::NoPoolFits(_)) { NO_POOL_FITS } else { kind(refusal).1.as_str() }
+    match refusal {
+        Refusal::NoPoolFits(_) => NO_POOL_FITS,
+        Refusal::KeptForUnreported => IN_DOUBT,
+        _ => kind(refusal).1.as_str(),
+    }
 }
 
 /// The metadata of a refusal, for programs.
@@ -84,6 +91,7 @@ pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
             ("cooling", cooling.to_string()),
         ],
         Refusal::NoPoolFits(unfit) => of_unfit(unfit),
+        Refusal::KeptForUnreported => of_cause(IN_DOUBT, UNREPORTED_REMEDY).into(),
         Refusal::PoolNotFound(pool) | Refusal::PoolExists { pool, .. } => of_pool(pool),
         Refusal::PoolInUse { pool, allocated } | Refusal::RangeInUse { pool, allocated, .. } => {
             let mut facts = of_pool(pool);
@@ -148,13 +156,15 @@ pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
 /// Has all that programs expect of a full pool.
 fn of_unfit(Unfit { slot, pool, why, .. }: &Unfit) -> Vec<(&'static str, String)> {
     let counts = ["allocated", "capacity", "cooling"].map(|name| (name, "0".to_owned()));
-    let texts = [(CAUSE, NO_POOL_FITS), ("remedy", why.remedy())]
-        .map(|(name, text)| (name, text.to_owned()));
     [("slot", slot.to_string()), ("pools", pool.to_string())]
         .into_iter()
         .chain(counts)
-        .chain(texts)
+        .chain(of_cause(NO_POOL_FITS, why.remedy()))
         .collect()
+}
+
+fn of_cause(cause: &str, remedy: &str) -> [(&'static str, String); 2] {
+    [(CAUSE, cause.to_owned()), ("remedy", remedy.to_owned())]
 }
 
 fn of_pool(pool: &PoolKey) -> Vec<(&'static str, String)> {

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use quorate_proto::v1;
-use quorate_state::command::{PoolSpec, ReservationSpec};
+use quorate_state::command::{PoolSpec, ReservationSpec, Retirements};
 use quorate_state::outcome::{AddressSource, Event, EventKind};
 use quorate_state::record::{
     Allocation, Assigned, Basis, Cooling, Origin, Point, Pool, Reservation,
@@ -319,4 +319,11 @@ pub fn event(event: &Event) -> v1::Event {
         pools: (!event.pool.is_empty()).then(|| event.pool.clone()).into_iter().collect(),
         ..v1::Event::default()
     }
+}
+
+/// The machines that were retired last.
+pub fn retirements(retirements: Retirements) -> v1::Retirements {
+    let machine = |(name, machine_id)| v1::RetiredMachine { name, machine_id };
+    let machines = retirements.machines.into_iter().map(machine).collect();
+    v1::Retirements { revision: Some(revision(retirements.revision)), machines }
 }

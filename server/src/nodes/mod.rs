@@ -2,11 +2,13 @@
 //!
 //! - [`contacts`]: when each node called last; [`living`]: the machines that run pods.
 //! - [`agents`]: the last status of its agent; `duplicates`: the addresses that several running pods have.
+//! - [`checks`]: the agents for which a doubt waits.
 //! - [`deleted`]: those that Kubernetes no longer has, and for how long they have been silent.
 //! - [`failures`]: failed allocations; [`missing_pools`]: pools that ADDs have skipped.
 //! - [`controllers`]: the last status of each controller; [`lists`]: the nodes that they have named in a recovery.
 
 pub mod agents;
+pub mod checks;
 pub mod contacts;
 pub mod controllers;
 pub mod deleted;

@@ -37,6 +37,7 @@ pub use query::shortage::Shortage;
 pub use query::subnets::SubnetCounts;
 pub use query::usage::{PoolUsage, RangeUsage};
 pub use query::{explain, invariants, search, usage};
+pub use rules::doubt::Rival;
 pub use rules::imports::handover::Service;
 pub use rules::recovery::certainty::Certainty;
 pub use rules::recovery::sources::OtherSources;

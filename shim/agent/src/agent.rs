@@ -14,6 +14,7 @@ use quorate_shim::probe::PROXY_ARP;
 use quorate_shim::statedir::StateDir;
 use tokio::sync::Notify;
 
+use crate::check::Checks;
 use crate::connection::Connection;
 use crate::folders::FolderGone;
 use crate::health::Health;
@@ -53,6 +54,7 @@ pub struct Agent {
     pub deliver_interval: Duration,
     /// See `--delivery-patience`.
     pub delivery_patience: Duration,
+    pub(crate) checks: Checks,
     /// Attachments that this node had in the cluster after the last pass.
     held: Mutex<Option<usize>>,
     /// Findings of the last pass, and when it ended.
@@ -82,6 +84,7 @@ impl Agent {
             deliver_interval: settings.deliver_interval,
             delivery_patience: settings.delivery_patience,
             held: Mutex::default(),
+            checks: Checks::default(),
             findings: Mutex::default(),
             unrecorded: Mutex::default(),
             handovers_checked: Mutex::default(),

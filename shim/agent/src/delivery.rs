@@ -1,7 +1,7 @@
 //! Delivers the spool, and checks the connection to the cluster.
 //!
 //! Each round pings the cluster, then delivers the spool entries in order. Failed rounds are
-//! repeated for ever, with pauses that grow to half a minute. When a call of the plugin reaches the
+//! repeated for ever, with pauses that grow to half a minute, or to what the leader allows. When a call of the plugin reaches the
 //! cluster, the pause ends early. The plugin delivers entries too, under the same lock: if the lock
 //! is taken, the other process does the work.
 
@@ -46,7 +46,9 @@ enum RoundEnd {
     Idle,
     /// Time ran out while entries were being delivered.
     OutOfTime,
-    /// The cluster did not answer, or an entry could not be delivered.
+    /// The cluster did not answer.
+    Unanswered,
+    /// The cluster has refused the ping, or an entry could not be delivered.
     Failed,
 }
 
@@ -70,18 +72,21 @@ pub async fn run(agent: Arc<Agent>, mut stop: watch::Receiver<bool>) {
                 }
             }
         };
-        failures = if end == RoundEnd::Failed { failures + 1 } else { 0 };
+        let has_failed = matches!(end, RoundEnd::Unanswered | RoundEnd::Failed);
+        failures = if has_failed { failures + 1 } else { 0 };
         let pause = match end {
-            RoundEnd::Idle => nearly(agent.deliver_interval),
+            RoundEnd::Idle => nearly(agent.deliver_interval.min(agent.checks.pause())),
             RoundEnd::OutOfTime => MIN_PAUSE,
+            RoundEnd::Unanswered => jittered(back_off(failures).min(agent.checks.pause())),
             RoundEnd::Failed => jittered(back_off(failures)),
         };
         // While nothing can be delivered, a new entry changes nothing. A call that reached the
         // cluster does.
-        let wake = if end == RoundEnd::Failed { &agent.reached } else { &agent.spooled };
+        let wake = if has_failed { &agent.reached } else { &agent.spooled };
         tokio::select! {
             biased;
             () = async { sleep(MIN_PAUSE).await; wake.notified().await } => {}
+            () = agent.checks.finished.notified() => {}
             () = sleep(pause) => {}
             _ = stop.changed() => return,
         }
@@ -153,8 +158,8 @@ async fn deliver_own(agent: &Agent, busy: &mut Option<OtherDelivery>, node: Node
             return RoundEnd::Failed;
         }
     };
-    if !contact(agent, &mut session).await {
-        return RoundEnd::Failed;
+    if let Err(end) = contact(agent, &mut session).await {
+        return end;
     }
     match spool::pending(&session.dir) {
         Ok(names) if names.is_empty() => {
@@ -175,13 +180,13 @@ pub(crate) fn is_refusal(error: &CallError) -> bool {
     error.effect == Effect::Refused || error.code == Code::Unauthenticated
 }
 
-/// Pings the cluster. True if it answers and has the incarnation that this node has pinned.
-async fn contact(agent: &Agent, session: &mut Session) -> bool {
+/// Pings the cluster. Fails unless it answers and has the incarnation that this node has pinned.
+async fn contact(agent: &Agent, session: &mut Session) -> Result<(), RoundEnd> {
     let deadline = session.deadline.min(Instant::now() + CONTACT);
     // Only empty replicas want to know, and those have not answered the last ping.
     let has_addresses = !agent.health.is_ok(Part::Servers) && may_use_addresses(session);
-    let node = has_addresses.then(|| session.node.identity());
-    let ping = v1::PingRequest { node, has_addresses, ..Default::default() };
+    let (node, checked) = (Some(session.node.identity()), Some(agent.checks.done()));
+    let ping = v1::PingRequest { node, has_addresses, checked, ..Default::default() };
     let answer =
         session.call(deadline, async |client, left| client.ping(ping.clone(), left).await).await;
     // The certificate may have ended, or a restore may have lost its record.
@@ -190,19 +195,20 @@ async fn contact(agent: &Agent, session: &mut Session) -> bool {
     }
     match answer {
         Ok(answer) => {
+            agent.checks.on_answer(&answer);
             let found = answer.header.unwrap_or_default().incarnation;
             let is_ours = incarnation::on_contact(agent, &session.node, &found);
             if agent.health.contacted() {
                 agent.compare.notify_one();
             }
-            is_ours
+            is_ours.then_some(()).ok_or(RoundEnd::Failed)
         }
         Err(error) if incarnation::is_wrong(&error) => {
             agent.health.contacted();
             incarnation::on_mismatch(agent, &session.node, &error);
             // The ledger report decides whether the new incarnation can be pinned.
             agent.compare.notify_one();
-            false
+            Err(RoundEnd::Failed)
         }
         Err(error) => {
             let what = match reached(&error) {
@@ -213,7 +219,7 @@ async fn contact(agent: &Agent, session: &mut Session) -> bool {
             // of the text.
             let text = format!("{what}: {}", failure::of_call(&error).msg);
             agent.health.note(Part::Servers, Err(text));
-            false
+            Err(if is_refusal(&error) { RoundEnd::Failed } else { RoundEnd::Unanswered })
         }
     }
 }

@@ -24,6 +24,7 @@
 
 pub mod agent;
 pub mod certificate;
+mod check;
 pub mod command;
 pub mod connection;
 pub mod delivery;
@@ -46,6 +47,7 @@ pub mod reconcile;
 pub mod reconcile_loop;
 pub mod relay;
 pub mod report;
+mod retired_others;
 mod retirement;
 pub mod run;
 pub mod settings;

@@ -1,5 +1,7 @@
-//! Reports the ledger and runs a reconciliation pass, at the start and then every minute.
+//! Reports the ledger and runs a reconciliation pass, at the start and then every minute. Carries out the leader's
+//! [checks](crate::check) in between.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -59,14 +61,28 @@ pub async fn run(
 
 async fn passes(agent: &Agent, reconciler: &mut Reconciler, releases: bool, every: Duration) {
     let mut logged = Vec::new();
+    let mut was_interrupted = false;
     loop {
-        once(agent, reconciler, releases, &mut logged).await;
+        if report_and_check(agent, reconciler, &mut logged).await {
+            // Pods may wait for a check, and a pass takes seconds. But frequent checks must not keep every pass from ending.
+            was_interrupted = tokio::select! {
+                biased;
+                () = Box::pin(pass(agent, reconciler, releases)) => false,
+                () = agent.checks.asked(), if !was_interrupted => true,
+            };
+            if was_interrupted {
+                continue;
+            }
+        }
         // Vary the pause, so that nodes which started together do not keep asking at the same time.
-        let pause = every.mul_f64(host::random(0.9..=1.1));
-        tokio::select! {
-            biased;
-            () = sleep(pause) => {}
-            () = agent.compare.notified() => {}
+        let mut pause = pin!(sleep(every.mul_f64(host::random(0.9..=1.1))));
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut pause => break,
+                () = agent.compare.notified() => break,
+                () = agent.checks.asked() => report_and_check(agent, reconciler, &mut logged).await,
+            };
         }
     }
 }
@@ -86,18 +102,19 @@ async fn release_deleted(agent: &Agent, mut deletions: Deletions) {
     }
 }
 
-/// `logged` has the differences of the last report.
-async fn once(
+/// Reports the ledger, and carries out the check that the leader waits for. Returns whether a pass may follow. `logged` has the
+/// differences of the last report.
+async fn report_and_check(
     agent: &Agent,
     reconciler: &mut Reconciler,
-    releases: bool,
     logged: &mut Vec<Difference>,
-) {
+) -> bool {
     // Nothing to do until the cluster answers. The first answer wakes the loop.
     if !agent.health.is_ok(Part::Servers) {
-        return;
+        return false;
     }
-    let Some(mut session) = open(agent) else { return };
+    let wanted = agent.checks.wanted();
+    let Some(mut session) = open(agent) else { return false };
     // Report before releasing. If the cluster has lost the allocation of a running container, an
     // older allocation of the same address may be all that keeps it from being assigned again.
     match compare(reconciler, &mut session).await {
@@ -113,12 +130,18 @@ async fn once(
             // This sends a status, which must have the new number of differences.
             agent.set_unrecorded(report.unrecorded());
             *logged = report.differences;
+            if let Some(wanted) = wanted.filter(|_| report.damaged.is_empty())
+                && let Some(mut session) = open(agent)
+                && reconciler.watch(&mut session).await.is_ok_and(|it| it.has_all_foreign)
+            {
+                agent.checks.finish(wanted);
+            }
         }
         Err(error) => {
             tracing::warn!(%error, "the report has failed");
             if may_be_undelivered(&error) {
                 agent.health.note(Part::Reconciliation, Err(error.to_string()));
-                return;
+                return false;
             }
         }
     }
@@ -126,6 +149,10 @@ async fn once(
     if retirement::is_marked(&agent.dir) {
         agent.check_certificate.notify_one();
     }
+    true
+}
+
+async fn pass(agent: &Agent, reconciler: &mut Reconciler, releases: bool) {
     // Open a new session, since the report may have pinned a new incarnation.
     let Some(mut session) = open(agent) else { return };
     let pass = if releases {

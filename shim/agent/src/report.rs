@@ -19,7 +19,7 @@ use quorate_shim::session::Session;
 use crate::reconcile::findings::MAX_FINDINGS;
 use crate::reconcile::rules::{self, Candidate};
 use crate::reconcile::{Reconciler, Visibility, records};
-use crate::{host, retirement};
+use crate::{host, retired_others, retirement};
 
 /// Why the comparison failed.
 #[derive(Debug, thiserror::Error)]
@@ -148,6 +148,7 @@ async fn once(
 ) -> Result<(LedgerReport, bool), Error> {
     let (node, boot_id) = (session.node.identity(), session.boot_id.clone());
     let (answer, may_not_count) = open(session, reconciler).await?;
+    let retirements = retired_others::on_answer(&session.dir, &answer);
     let v1::Header { incarnation: begun, revision, .. } = answer.header.unwrap_or_default();
     let (foreign, has_all) = if answer.wants_foreign {
         reconciler.foreign_records(session).await
@@ -193,6 +194,7 @@ async fn once(
             waits,
             incarnation: begun.clone(),
             unclear,
+            retirements: retirements.clone().filter(|_| part + 1 == parts),
             ..empty_part(session)
         };
         let sent = send_if_new(session, reconciler, request, &answer.fingerprint).await?;

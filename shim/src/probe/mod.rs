@@ -51,6 +51,8 @@ pub struct Request {
     pub main_plugin: MainPlugin,
     /// How much longer than one wait it may take, without exceeding the time limit of the ADD.
     pub spare_time: Duration,
+    /// The addresses are announced only if the wire shows that they are free.
+    pub is_in_doubt: bool,
 }
 
 /// A device uses an address.

@@ -130,6 +130,7 @@ impl<'a> Wire<'a> {
             }
             // The kernel drops frames in silence then.
             _ if !Link::named(&self.link.name)?.has_carrier() => Err(self.no_carrier().into()),
+            Err(skipped) if self.request.is_in_doubt => Err(skipped),
             outcome => self.announce().map_err(Skipped::from).and(outcome),
         }
     }

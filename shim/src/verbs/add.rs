@@ -1,6 +1,7 @@
 //! ADD: gets addresses that a majority has committed, records them on the node, then prints them.
 
 mod checks;
+mod doubt;
 mod wire;
 
 use std::fs::File;
@@ -20,7 +21,7 @@ use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::{resource_claim, v1};
 use serde_json::Value;
 
-use self::wire::Others;
+use self::wire::{Known, Others};
 use super::add_result::result_of;
 use super::call_summary::CallSummary;
 use super::{Invocation, repeated, tables};
@@ -157,8 +158,8 @@ struct Printed {
 enum Attempt {
     /// With this result.
     Done(Value),
-    /// A device uses an address. The attempt is undone, and the next one gets another address.
-    MetDevice,
+    /// A device or another pod uses an address. The attempt is undone, and the next one gets another address.
+    GaveWay,
 }
 
 impl Call {
@@ -181,11 +182,11 @@ impl Call {
         }
         self.check_rename(session).await?;
         let request = request(session, &self.attachment, &self.addressing, args, netns);
-        // The time limit ends this, since each attempt waits for a probe.
+        // The time limit ends this, since each attempt waits for a probe or for the cluster.
         loop {
             match self.attempt(session, &request, summary).await? {
                 Attempt::Done(result) => return Ok(result),
-                Attempt::MetDevice => session.take_next_stamp(),
+                Attempt::GaveWay => session.take_next_stamp(),
             }
         }
     }
@@ -259,15 +260,23 @@ impl Call {
             return Err(failure);
         }
         // Without a record the plugin has not printed these addresses, even if an earlier run has got them.
-        let known = (&response.sources[..], response.vacated);
+        let known = Known {
+            sources: response.sources,
+            is_vacated: response.vacated,
+            doubt: response.doubt,
+        };
         let was_alone = match &earlier {
             Some(earlier) => earlier.was_alone,
-            None => match self.ask_wire(session, &allocation, known, summary).await {
-                Others::Devices(answers) => {
+            None => match self.find_others(session, &allocation, known, summary).await {
+                Ok(Others::Devices(answers)) => {
                     drop(begun);
                     return self.give_way(session, &answers, fresh, summary).await;
                 }
-                others => matches!(others, Others::None),
+                Ok(others) => matches!(others, Others::None),
+                Err(doubt) => {
+                    drop(begun);
+                    return self.give_up(session, &doubt, fresh).await;
+                }
             },
         };
         let was_expected = ledger::is_expected(&session.dir, &self.attachment);
@@ -316,7 +325,7 @@ impl Call {
             tracing::warn!(address, mac, "a device uses the address; asking for another one");
         }
         summary.degraded_reason = ADDRESS_ANSWERS;
-        Ok(Attempt::MetDevice)
+        Ok(Attempt::GaveWay)
     }
 
     fn warn_of_given(&self, allocation: &v1::Allocation, summary: &mut CallSummary) {
@@ -342,6 +351,7 @@ fn request(
         boot_id: session.boot_id.clone(),
         machine_id: session.node.machine_id.clone(),
         replaces: Some(String::new()),
+        is_in_ledger: session.dir.ledger().join(attachment.file_name()).exists(),
         ..addressing.request(args)
     }
 }

@@ -223,7 +223,8 @@ impl Site {
             world::until(PAUSE, || self.cluster.is_recovering()).await;
             for node in self.cluster.careless_nodes() {
                 pause(0, 100).await;
-                let request = timed(v1::ExcuseNodeRequest { node: Some(node) }, PATIENCE);
+                let request =
+                    timed(v1::ExcuseNodeRequest { node: Some(node), force: false }, PATIENCE);
                 if self.admin().excuse_node(request).await.is_ok() {
                     self.cluster.record_step(SKIPPED);
                 }

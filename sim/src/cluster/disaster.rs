@@ -1,8 +1,7 @@
 //! All disks are lost at once while containers live on. Another cluster replaces the lost one, with or without a
 //! backup, and the nodes report which addresses their containers have.
 //!
-//! Or all disks go back to old copies. No guarantee holds then until a node has reported what was lost, so ADDs are kept
-//! from the cluster until it recovers or all nodes have reported. Only the repeated ADD of a claim that the copies have gets through.
+//! Or all disks go back to old copies. The cluster then answers ADDs in doubt, until it recovers or all nodes have reported.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -164,6 +163,10 @@ impl Cluster {
         self.finish_recovery().await?;
         self.record(RunEvent::RecoveryFinished);
         self.set_recovering(false);
+        // Most networks cannot probe, so that nothing else would let their pods start.
+        if world::chance(70) {
+            self.accept_risks_of_others().await?;
+        }
         if self.plan().retires_late {
             world::sleep(RETIRED_AFTER).await;
         }
@@ -187,7 +190,7 @@ impl Cluster {
                 }
             }
         }
-        self.0.holds_adds.store(true, Relaxed);
+        self.0.is_on_old_volumes.store(true, Relaxed);
         self.start_all();
         let since = world::now();
         for _ in 0..TRIES {
@@ -198,7 +201,7 @@ impl Cluster {
             }
             if is_noticed || self.all_have_reported(since) {
                 self.record_leader();
-                self.0.holds_adds.store(false, Relaxed);
+                self.0.is_on_old_volumes.store(false, Relaxed);
                 return Ok(());
             }
         }

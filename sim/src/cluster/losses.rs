@@ -178,7 +178,10 @@ impl Cluster {
         Caller { cluster: self, name: "person" }.step(backups, &Cell::new(0)).await.then_some(())?;
         let (node, mut admin) = (node_to_wire("none"), self.admin(self.any_seat()));
         admin
-            .excuse_node(timed(v1::ExcuseNodeRequest { node: Some(node.clone()) }, PATIENCE))
+            .excuse_node(timed(
+                v1::ExcuseNodeRequest { node: Some(node.clone()), force: false },
+                PATIENCE,
+            ))
             .await
             .ok()?;
         admin

@@ -14,7 +14,7 @@
 //! - `skipped`: a node that runs on while a recovery skips it; `careless`: an operator who makes mistakes.
 //! - `holdings`: the state of the replicas, for the judge.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use quorate_proto::mac::Mac;
+use quorate_server::nodes::checks::WAIT_FOR_AGENTS_S;
 use quorate_server::raft::replica::{Leading, Replica};
 use quorate_server::types::Durable;
 
@@ -31,6 +32,7 @@ use crate::event::{ReplicaChange, RunEvent};
 use crate::event_log::EventLog;
 use crate::network::{Net, Quality};
 use crate::node::Node;
+use crate::node::SPEED;
 use crate::plan::Plan;
 use crate::runtime::{ProcessId, SimRuntime, world};
 use crate::whereabouts::Objects;
@@ -59,6 +61,9 @@ pub(crate) mod upkeep;
 
 use rollback::ConsultAnswers;
 
+/// The replicas' `--wait-for-agents-s`: its default, by the fast clock of the nodes.
+pub(crate) const WAIT_FOR_AGENTS: Duration = Duration::from_secs(WAIT_FOR_AGENTS_S / SPEED as u64);
+
 /// How a replica is ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
@@ -82,14 +87,15 @@ struct Shared {
     recovering: AtomicBool,
     has_lost_disks: AtomicBool,
     keys: Mutex<authority::Keys>,
-    /// No ADD reaches the cluster: see `disaster`.
-    holds_adds: AtomicBool,
+    /// See [`Cluster::is_on_old_volumes`].
+    is_on_old_volumes: AtomicBool,
     /// The address of an empty replica that a node with pods has called.
     called_with_pods: Mutex<Option<String>>,
     /// What whereabouts reads and writes.
     objects: Mutex<Objects>,
     /// The addresses for which something answers a probe.
     devices: Mutex<BTreeMap<IpAddr, Mac>>,
+    probing_pods: Mutex<BTreeSet<IpAddr>>,
     /// The operator of the takeovers is at work.
     is_moving: AtomicBool,
     /// How far the drain of the network with racks is.
@@ -150,10 +156,11 @@ impl Cluster {
             recovering: AtomicBool::default(),
             has_lost_disks: AtomicBool::default(),
             keys: Mutex::default(),
-            holds_adds: AtomicBool::default(),
+            is_on_old_volumes: AtomicBool::default(),
             called_with_pods: Mutex::default(),
             objects: Mutex::new(Objects::new(plan.whereabouts.map_or(0, |one| one.addresses))),
             devices: Mutex::default(),
+            probing_pods: Mutex::default(),
             is_moving: AtomicBool::default(),
             drain: Mutex::default(),
             membership_locked: Mutex::default(),
@@ -169,6 +176,11 @@ impl Cluster {
     /// The addresses for which something answers a probe.
     pub(crate) fn devices(&self) -> MutexGuard<'_, BTreeMap<IpAddr, Mac>> {
         self.0.devices.lock()
+    }
+
+    /// The addresses of the running pods of the network that probes.
+    pub(crate) fn probing_pods(&self) -> MutexGuard<'_, BTreeSet<IpAddr>> {
+        self.0.probing_pods.lock()
     }
 
     /// Records an event.
@@ -240,9 +252,9 @@ impl Cluster {
         self.0.recovering.store(recovering, Relaxed);
     }
 
-    /// Are ADDs kept from the cluster, because it may have lost allocations and not know that yet?
-    pub fn holds_adds(&self) -> bool {
-        self.0.holds_adds.load(Relaxed)
+    /// Has the cluster started from old volumes, and may not know that yet?
+    pub fn is_on_old_volumes(&self) -> bool {
+        self.0.is_on_old_volumes.load(Relaxed)
     }
 
     /// The objects of whereabouts in the Kubernetes API.

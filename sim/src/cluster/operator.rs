@@ -148,7 +148,7 @@ impl Cluster {
     pub(super) async fn skip(&self, node: &str) -> Result<(), GaveUp> {
         self.retry("skip a node", Action::SkipNode { node: node.to_owned() }, async |mut admin| {
             let node = Some(wire::node_to_wire(node));
-            let request = timed(v1::ExcuseNodeRequest { node }, PATIENCE);
+            let request = timed(v1::ExcuseNodeRequest { node, force: false }, PATIENCE);
             Ok(admin.excuse_node(request).await?.into_inner().header)
         })
         .await

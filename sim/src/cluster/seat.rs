@@ -14,6 +14,7 @@ use quorate_server::api::Edge;
 use quorate_server::api::access::Access;
 use quorate_server::api::peer::PeerService;
 use quorate_server::metrics::Calls;
+use quorate_server::nodes::checks::Checks;
 use quorate_server::raft;
 use quorate_server::raft::replica::Replica;
 use quorate_server::raft::transport::peers::{MAX_PEER_MESSAGE, Peers};
@@ -105,6 +106,7 @@ impl Cluster {
 fn services(replica: &Replica<SimRuntime>) -> Service {
     let mut edge = Edge::new(replica.clone(), Access::Open);
     edge.set_min_silence(super::deleted::SILENCE);
+    edge.checks = Checks::new(super::WAIT_FOR_AGENTS);
     let raft = RaftServer::new(PeerService::of(replica))
         .max_decoding_message_size(MAX_PEER_MESSAGE)
         .max_encoding_message_size(MAX_PEER_MESSAGE);

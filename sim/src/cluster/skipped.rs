@@ -1,6 +1,7 @@
 //! A node runs on without its agent, so the recovery after a restore skips it. Half of its pods have ended since the backup,
 //! and pods of a second node have their addresses. All of them come back, during the recovery and after it. The node has also
-//! started pods that the backup lacks. If the plan probes, these answer when new pods get their addresses.
+//! started pods that the backup lacks. New pods get none of their addresses, although these pods are cut off. If the plan probes,
+//! an operator then accepts the risk, and they answer.
 //!
 //! At last its agent starts, and an operator releases the address of a running pod by force. The two nodes have an address
 //! space of their own, since the other judges count on an agent.
@@ -10,12 +11,14 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use quorate_proto::mac::Mac;
+use quorate_proto::reason::IN_DOUBT;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::ipam_client::IpamClient;
+use quorate_server::codec::view;
 use quorate_shim::failure::ADDRESS_IN_USE;
-use quorate_state::LOWEST_VERSION;
-use serde_json::json;
+use quorate_state::{Key, LOWEST_VERSION, Record};
+use serde_json::{Value, json};
 use tonic::Status;
 
 use super::operator::{GaveUp, PATIENCE, PAUSE, timed};
@@ -40,16 +43,20 @@ const REUSE_WITHIN: Duration = Duration::from_millis(500);
 
 /// How many pods it starts after the backup, and how many the other node starts after the recovery.
 const LATE_PODS: u8 = 2;
+/// A range whose lower half has the addresses of those pods.
+const RANGE_OF_LATE: &str = "10.99.0.7-10.99.0.10/24";
 
 const LEADER_DIED: &str = "skipped node: the leader dies after the skip";
 const WAITS: &str = "skipped node: an ADD waits for the recovery";
 const DISPUTED: &str = "skipped node: a repeated ADD is refused for a conflict";
 const UNKNOWN: &str = "skipped node: pods start while its own are unknown";
 const PROTECTED: &str = "skipped node: a report undoes an operator's release";
+const DOUBTED: &str = "skipped node: an ADD is refused in doubt";
 const ANSWERED: &str = "skipped node: its pod answers a probe";
 
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 6] = [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED, ANSWERED];
+pub(crate) const STEPS: [&str; 7] =
+    [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED, DOUBTED, ANSWERED];
 
 /// How a pod comes back.
 #[derive(Clone, Copy)]
@@ -87,6 +94,36 @@ impl Cluster {
         let is_restored = matches!(self.plan().disaster, Some(Disaster::Restored { .. }));
         let names = [SILENT, RIVAL, LAST].into_iter();
         names.filter(|_| is_restored && self.plan().skips_running_node).map(node_to_wire).collect()
+    }
+
+    /// Skips the unreported nodes again, by force. The scenario of the silent node does that at its own time.
+    pub(super) async fn accept_risks_of_others(&self) -> Result<(), GaveUp> {
+        self.accept_risks(|name| name != SILENT).await
+    }
+
+    /// The same for the unreported nodes with these names.
+    pub(crate) async fn accept_risks(&self, counts: impl Fn(&str) -> bool) -> Result<(), GaveUp> {
+        let skip = async |wire: Wire| {
+            let leader = self.leader().and_then(|seat| self.replica(seat));
+            let leader = leader.ok_or_else(|| Status::unavailable("no leader"))?;
+            let is_doubted = |(key, record)| match (key, record) {
+                (Key::Node(key), Record::Node(it))
+                    if it.skipped.is_some() && !it.is_risk_accepted =>
+                {
+                    Some(key)
+                }
+                _ => None,
+            };
+            let mut doubted =
+                leader.machine.read(|state| Vec::from_iter(state.records().filter_map(is_doubted)));
+            doubted.retain(|it| counts(&it.name));
+            for node in doubted {
+                let request = v1::ExcuseNodeRequest { node: Some(view::node(&node)), force: true };
+                AdminClient::new(wire.clone()).excuse_node(timed(request, PATIENCE)).await?;
+            }
+            Ok(())
+        };
+        self.repeat("accept the risk", skip).await
     }
 }
 
@@ -172,9 +209,11 @@ impl SkippedNode {
         }
         self.add_all().await?;
         self.start_new_pods().await?;
+        self.aim_at_cut_off_pods().await;
         if cluster.plan().probes {
-            self.start_probing_pods().await;
+            self.start_probing_pods().await?;
         }
+        self.change_space().await?;
         self.end_conflicts().await?;
         self.release_by_force().await
     }
@@ -200,23 +239,41 @@ impl SkippedNode {
         Ok(())
     }
 
-    /// Fills a range that has the addresses of the late pods. Only the probe keeps the new pods from these.
-    async fn start_probing_pods(&mut self) {
+    /// Asks for the addresses of the late pods, which answer no probe: by filling their range, and by a range with nothing else.
+    async fn aim_at_cut_off_pods(&mut self) {
+        for at in 40..43 {
+            self.try_pod(at, json!({"space": SILENT, "range": RANGE_OF_LATE})).await;
+        }
+        self.try_pod(
+            43,
+            json!({"space": SILENT, "range": "10.99.0.7-10.99.0.7/24", "probe": false}),
+        )
+        .await;
+    }
+
+    /// One attempt to start a pod on the second node.
+    async fn try_pod(&mut self, number: usize, ipam: Value) {
+        let mut pod = Pod::new(&self.rival, number, Return::Repeated);
+        let (attachment, names) = pod.sandbox();
+        self.rival.start_sandbox(&attachment.container, &names);
+        let call = CniCall { config: json!({"ipam": ipam}), pod: names, ..CniCall::default() };
+        match self.rival.add(&attachment, call).await {
+            Ok(mut addresses) if !self.rival.has_skipped_probe(&attachment.container) => {
+                pod.uses(addresses.pop_first());
+            }
+            Err(IN_DOUBT) => self.cluster.record_step(DOUBTED),
+            _ => {}
+        }
+        self.rivals.push(pod);
+    }
+
+    /// Accepts the risk, and fills the range of the late pods. Only the probe keeps the new pods from their addresses.
+    async fn start_probing_pods(&mut self) -> Result<(), GaveUp> {
+        self.cluster.accept_risks(|_| true).await?;
         let late = self.late.iter().filter_map(|pod| pod.address);
         self.cluster.devices().extend(late.map(|address| (address, Mac::default())));
-        let ipam = json!({"space": SILENT, "range": "10.99.0.7-10.99.0.10/24", "probe": true});
         for at in 30..36 {
-            let mut pod = Pod::new(&self.rival, at, Return::Repeated);
-            let (attachment, names) = pod.sandbox();
-            self.rival.start_sandbox(&attachment.container, &names);
-            let call = CniCall { config: json!({"ipam": ipam}), pod: names, ..CniCall::default() };
-            match self.rival.add(&attachment, call).await {
-                Ok(mut addresses) if !self.rival.has_skipped_probe(&attachment.container) => {
-                    pod.uses(addresses.pop_first());
-                }
-                _ => {}
-            }
-            self.rivals.push(pod);
+            self.try_pod(at, json!({"space": SILENT, "range": RANGE_OF_LATE, "probe": true})).await;
         }
         let mut late = self.late.iter().filter_map(|pod| pod.address);
         let leader = self.cluster.leader().and_then(|seat| self.cluster.replica(seat));
@@ -225,6 +282,16 @@ impl SkippedNode {
         }) {
             self.cluster.record_step(ANSWERED);
         }
+        Ok(())
+    }
+
+    /// The network gets another space under its running pods. The next pod must not get the address of one of them.
+    async fn change_space(&mut self) -> Result<(), GaveUp> {
+        let Some(address) = self.rivals.iter().find_map(|pod| pod.address) else { return Ok(()) };
+        self.cluster.accept_risks(|_| true).await?;
+        let range = format!("{address}-{address}/24");
+        self.try_pod(50, json!({"space": "changed", "range": range, "probe": false})).await;
+        Ok(())
     }
 
     /// After the silent node has reported, no reservation of a probe may be left.

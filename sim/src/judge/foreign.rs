@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use quorate_state::VERSION;
+
 use crate::event::{Attachment, HandoverStep, LeaderState, Moment, RangeService};
 
 /// A running sandbox with an address from whereabouts.
 #[derive(Clone, Debug)]
 pub(super) struct ForeignSandbox {
     pub address: IpAddr,
-    since: Moment,
+    pub since: Moment,
     /// When its window closed.
     pub known: Option<Moment>,
 }
@@ -24,6 +26,8 @@ pub(super) struct SharedRange {
     is_returning: bool,
     /// Somebody else than `quoratectl` has changed the definition, or the cluster has lost data.
     pub is_disturbed: bool,
+    /// A leader has had a cluster version without doubt, or the cluster has lost data.
+    pub may_lack_doubt: bool,
 }
 
 impl SharedRange {
@@ -54,6 +58,7 @@ impl SharedRange {
     }
 
     pub(super) fn leader_holds(&mut self, state: &LeaderState, cluster_began: Moment, at: Moment) {
+        self.may_lack_doubt |= state.version < VERSION;
         match state.range {
             _ if self.is_returning => self.forget(),
             RangeService::Returned => self.forget(),
@@ -71,7 +76,7 @@ impl SharedRange {
     /// What was known stays so, since the ledgers bring it back.
     pub(super) fn cluster_is_lost(&mut self) {
         self.served = None;
-        self.is_disturbed = true;
+        (self.is_disturbed, self.may_lack_doubt) = (true, true);
     }
 
     fn close_windows(&mut self, at: Moment, is_it: impl Fn(&Attachment, &ForeignSandbox) -> bool) {

@@ -1,12 +1,14 @@
 //! G13: an address that a running sandbox has from whereabouts, in a range that Quorate serves, is known to the cluster
-//! within one round of its node's agent, and from then on no new pod gets it. A takeover has no such window.
+//! within one round of its node's agent, and from then on no new pod gets it. A takeover has no such window, and neither has a
+//! sandbox from before the first ADD in the range.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::Finding;
-use super::history::{RunHistory, name};
-use crate::event::{Attachment, Event, Moment, RunEvent};
+use super::history::{Call, RunHistory, name};
+use crate::event::{Action, Attachment, Event, Moment, RunEvent};
+use crate::whereabouts::NETWORK;
 
 /// Finds addresses that both plugins have given, and addresses of whereabouts that the cluster does not know.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
@@ -18,7 +20,9 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
         RunEvent::InterfaceUp { attachment, addresses } => {
             let began = history.adds_of(attachment).map(|call| call.began).min();
             let is_covered = |other: &Attachment| {
-                !history.range.is_disturbed || began.is_some_and(|at| is_known(history, other, at))
+                !history.range.is_disturbed
+                    || is_before_first_add(history, other)
+                    || began.is_some_and(|at| is_known(history, other, at))
             };
             // A recovery passes a pod's or VM's own address on, although the other user's node may not have reported.
             let is_recovery = began.is_some_and(|at| history.was_recovering_since(at));
@@ -65,6 +69,15 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Did a sandbox run before the first ADD in the range, so that the doubt about a new pool has covered it?
+fn is_before_first_add(history: &RunHistory, sandbox: &Attachment) -> bool {
+    let is_in_range = |call: &&Call| matches!(&call.action, Action::Add { attachment, .. } if attachment.network == NETWORK);
+    let first_add = history.calls.values().find(is_in_range).map(|call| call.began);
+    let since = history.range.running.get(sandbox).map(|one| one.since);
+    !history.range.may_lack_doubt
+        && since.zip(first_add).is_some_and(|(since, first_add)| since < first_add)
 }
 
 /// Had the window of a sandbox closed before that time?

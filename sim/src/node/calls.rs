@@ -332,11 +332,7 @@ impl Replicas for Connection {
         Box::pin(async move {
             let (node, attachment) = (self.node(), attachment(&request.attachment));
             let call = self.begin_add(&attachment, &request);
-            let is_held = &|| {
-                node.cluster().holds_adds()
-                    && node.claim_pods().in_old_volumes.as_ref() != Some(&attachment)
-            };
-            let answer = send!(self.allocate(relayed request, budget) unless is_held());
+            let answer = send!(self.allocate(relayed request, budget));
             if matches!(self.way, Way::ForPlugin) {
                 return answer;
             }
@@ -454,7 +450,9 @@ impl Replicas for Connection {
             {
                 self.node().cluster().note_called_with_pods(endpoint);
             }
+            // The leader has named the pause by its own clock.
             answer
+                .map(|answer| v1::PingResponse { next_ms: answer.next_ms * super::SPEED, ..answer })
         })
     }
 
@@ -469,7 +467,9 @@ impl Replicas for Connection {
             let is_lost =
                 || !request.claims.is_empty() && world::now() < node.state().loses_reports_until;
             let is_held = || {
-                is_lost() || node.cluster().holds_adds() && node.cluster().nodes().iter().any(waits)
+                is_lost()
+                    || node.cluster().is_on_old_volumes()
+                        && node.cluster().nodes().iter().any(waits)
             };
             self.process.sends_part(&request);
             let answer =

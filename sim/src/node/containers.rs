@@ -49,8 +49,6 @@ pub(crate) struct ClaimPods {
     /// A claim is to be prepared again as soon as old volumes answer. Reports are delayed until then, since they would
     /// mostly start a recovery first.
     pub awaits_old_volumes: bool,
-    /// Old volumes have addresses for this claim. Its ADD assigns none then, so it is not held back.
-    pub in_old_volumes: Option<Attachment>,
     /// New claims for which DRANET has no answer. Their aborts must release them without an operator.
     pub unanswered: BTreeSet<Attachment>,
     /// The next DEL that the agent runs is slow to start.

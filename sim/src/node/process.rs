@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ipnet::IpNet;
 use parking_lot::Mutex;
 use quorate_client::Options;
+use quorate_proto::mac::Mac;
 use quorate_proto::v1;
 use quorate_shim::client::Replicas;
 use quorate_shim::clock::Instant;
@@ -176,8 +177,16 @@ impl Host for Process {
         Box::pin(async move {
             let Some(wait) = request.wait else { return Vec::new() };
             self.sleep_until(self.now() + wait).await;
-            let devices = self.node.cluster().devices();
-            let answer = |address| Some(probe::Answer { address, mac: *devices.get(&address)? });
+            let cluster = self.node.cluster();
+            // Without a doubt, no pod's answer may hide that the cluster has assigned its address again.
+            let pod = |address| {
+                (request.is_in_doubt && cluster.probing_pods().contains(&address))
+                    .then(Mac::default)
+            };
+            let answer = |address| {
+                let mac = cluster.devices().get(&address).copied().or_else(|| pod(address))?;
+                Some(probe::Answer { address, mac })
+            };
             request.addresses.iter().map(IpNet::addr).filter_map(answer).collect()
         })
     }

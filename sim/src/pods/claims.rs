@@ -176,15 +176,13 @@ async fn meet_old_volumes(node: &Node, place: usize, copy_ms: u64) {
     }
     if last.is_some() {
         node.claim_pods().awaits_old_volumes = true;
-        wait_until(node, || node.cluster().holds_adds()).await;
+        wait_until(node, || node.cluster().is_on_old_volumes()).await;
         // Without its record, nothing on the node shows that the addresses of the old volumes are outdated.
         let is_in_old_volumes = is_in_old_volumes(node, &pod.attachment).await
             && (node.cluster().plan().meets_limits
                 || node.files().record(&pod.attachment).is_some());
         node.take_down(&pod.attachment);
-        node.claim_pods().in_old_volumes = Some(pod.attachment.clone());
         let is_prepared = is_in_old_volumes && try_prepare(node, &pod).await;
-        node.claim_pods().in_old_volumes = None;
         node.claim_pods().awaits_old_volumes = false;
         if is_prepared || prepare(node, &pod).await {
             live(node, &pod).await;
@@ -196,7 +194,7 @@ async fn meet_old_volumes(node: &Node, place: usize, copy_ms: u64) {
 /// Waits until old volumes answer. True if they have addresses for this claim that nothing is about to release.
 async fn is_in_old_volumes(node: &Node, claim: &Attachment) -> bool {
     let cluster = node.cluster();
-    while !node.files().has_spooled(claim) && cluster.holds_adds() {
+    while !node.files().has_spooled(claim) && cluster.is_on_old_volumes() {
         if let Some(listed) = cluster.addresses("").await {
             let claim = Some(to_wire(claim));
             return listed

@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use futures::StreamExt;
 use futures::channel::{mpsc, oneshot};
 use futures::future::join_all;
+use quorate_proto::reason::IN_DOUBT;
 use quorate_proto::v1;
 use rand::RngExt;
 
@@ -266,8 +267,9 @@ pub(super) fn sandbox(node: &Node, pod: &Pod) -> Attachment {
     Attachment { node: node.name(), network, container, ifname }
 }
 
-/// Starts containers at the same time, and ends them when all ADDs have ended. Returns how many got their addresses.
-pub(crate) async fn refill(node: &Node, network: Network, containers: u32) -> u64 {
+/// Starts containers at the same time, and ends them when all ADDs have ended. Returns how many got their addresses, or `None`
+/// if a doubt has outlasted an ADD.
+pub(crate) async fn refill(node: &Node, network: Network, containers: u32) -> Option<u64> {
     let nameless = Pod { network, ..Pod::default() };
     let all: Vec<Attachment> = (0..containers).map(|_| sandbox(node, &nameless)).collect();
     let added = join_all(all.iter().map(|one| node.add(one, nameless.call(node)))).await;
@@ -276,7 +278,7 @@ pub(crate) async fn refill(node: &Node, network: Network, containers: u32) -> u6
         node.del(one, false).await;
     }))
     .await;
-    added.into_iter().flatten().count() as u64
+    (!added.contains(&Err(IN_DOUBT))).then(|| added.into_iter().flatten().count() as u64)
 }
 
 /// Stops a sandbox, and removes it from the runtime.

@@ -78,6 +78,11 @@ async fn pod(node: &Node) {
                 .files()
                 .record(&attachment)
                 .filter(|_| !node.has_skipped_probe(&attachment.container));
+            let used: Option<IpAddr> = node
+                .files()
+                .record(&attachment)
+                .and_then(|it| it.addresses.first()?.address().parse().ok());
+            node.cluster().probing_pods().extend(used);
             // The judge of the other networks compares pods with each other, so one moment is enough.
             for address in
                 [record.and_then(|it| Some(it.addresses.first()?.address().to_owned())), None]
@@ -85,6 +90,7 @@ async fn pod(node: &Node) {
                 node.record(RunEvent::PodUses { pod: pod.names.name.clone(), address });
             }
             kubelet::live(node, chance(STAYS)).await;
+            node.cluster().probing_pods().retain(|it| Some(*it) != used);
             return kubelet::tear_down(node, &attachment).await;
         }
         pause(10, 40).await;

@@ -19,7 +19,7 @@ fn each_saved_plan_says_what_it_must_reach() {
 
 #[test]
 fn a_plan_that_is_stale_or_fails_is_reported() {
-    let known = saved::read(Path::new("known-faults/restore-loses-retirement.json")).unwrap();
+    let known = saved::read(Path::new("known-faults/renamed-node-loses-its-ledger.json")).unwrap();
     let known = Plan { seed: saved::replay(&known, saved::MOST_SEEDS).unwrap(), ..known };
     let error = |plan: Plan| saved::replay(&plan, 1).unwrap_err().to_string();
 
@@ -27,7 +27,7 @@ fn a_plan_that_is_stale_or_fails_is_reported() {
     assert!(fails.starts_with(&format!("with seed {}, G", known.seed)), "{fails}");
     let stale = error(Plan { faults: Vec::new(), ..known });
     assert!(
-        stale.contains(r#"reach ["node-replaced", "node retired", "at the same time"]"#),
+        stale.contains(r#"reach ["node-renamed", "node-files", "has got other addresses"#),
         "{stale}"
     );
 }

@@ -99,7 +99,7 @@ checks! {
             "Replicas run different releases.",
             "docs/operate/upgrade.md";
         OLD_DATA: Critical, "old data is not raised",
-            "The data is of an early release. Start all replicas with this release, which then raises it.",
+            "The data is of an early release. The leader raises it once most replicas run this release.",
             "docs/operate/upgrade.md#old-data";
         UPGRADE_PENDING: Note, "an upgrade is not finished",
             "The cluster version is lower than the replicas support, so new features are still off.",
@@ -147,8 +147,8 @@ checks! {
             "Nodes that Kubernetes no longer has still hold addresses.",
             "docs/operate/alerts-nodes.md#quoratenodedeleted";
         SKIPPED: Warning, "skipped nodes have not reported",
-            "A recovery has skipped nodes that may use unknown addresses. Start their agents, or retire them if they \
-             are dead.",
+            "A recovery has skipped nodes that may use unknown addresses, so pods get only a part of each pool, and only \
+             after a probe. Start their agents, or retire them if they are dead.",
             "docs/operate/skipped-nodes.md";
         SILENT: Warning, "some are silent",
             "Nodes hold addresses, and their agents are silent.",

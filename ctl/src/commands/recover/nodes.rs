@@ -171,7 +171,11 @@ async fn skip(session: &Session, node: &v1::Node) -> Result<()> {
     let (failed, node) =
         (Error::call(format!("{} was not skipped", node_name(node))), Some(node.clone()));
     let answer = if addresses.is_empty() {
-        session.client.excuse_node(v1::ExcuseNodeRequest { node }, session.budget()).await.map(drop)
+        session
+            .client
+            .excuse_node(v1::ExcuseNodeRequest { node, force: false }, session.budget())
+            .await
+            .map(drop)
     } else {
         let request = v1::SkipSilentNodeRequest { incarnation: list.incarnation, node, addresses };
         session.client.skip_silent_node(request, session.budget()).await.map(drop)

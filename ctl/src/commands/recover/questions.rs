@@ -34,7 +34,7 @@ pub(super) async fn about_silent(
         let question = format!(
             "{} has not reported. What do you know?\n  \
              dead     its machine is gone for good, and no new one has its name. Its addresses will be freed\n  \
-             unknown  it is off or cut off, and may return. New pods get the addresses that it is least likely to use\n  \
+             unknown  it is off or cut off, and may return. Until then, pods get only a part of each pool, after a probe\n  \
              wait     it will report soon\n\
              Type dead, unknown or wait: ",
             escape(&node_name(&node))

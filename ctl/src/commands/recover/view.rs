@@ -124,8 +124,8 @@ impl Outcome {
         let mut all = self.losses.to_do();
         if !self.skipped.is_empty() {
             all.push(format!(
-                "Start the agents of these nodes, or run `quoratectl node retire` for those that are dead. Until then a \
-                 duplicate is unlikely, but possible: {}.",
+                "Start the agents of these nodes, or run `quoratectl node retire` for those that are dead. Until then pods \
+                 get only a part of each pool, and only after a probe: {}.",
                 escape(&some_of(&self.skipped))
             ));
         }

@@ -7,6 +7,7 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
 use quorate_ctl_core::parse;
 use quorate_ctl_core::view::Message;
+use quorate_ctl_core::view::node::Node;
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 
@@ -16,8 +17,8 @@ use crate::verb::Verb;
 /// Stop waiting for the report of a node
 ///
 /// For a node whose agent cannot report. The node keeps the addresses that the cluster knows of, and its next
-/// report adds the others. Until then, new pods get the addresses that the node is least likely to use. That
-/// makes a duplicate unlikely, but not impossible.
+/// report adds the others. Until then, new pods get only the addresses that the node is least likely to use, and
+/// only after a probe. Pods whose network cannot probe wait.
 ///
 /// If the node is dead, use quoratectl node retire instead.
 #[derive(Debug, Args)]
@@ -26,6 +27,10 @@ pub(crate) struct SkipNode {
     /// Cluster and name of the node, as its agent was given them
     #[arg(value_name = "CLUSTER/NODE", value_parser = parse::node)]
     node: (String, String),
+    /// Accept the risk of a duplicate address: pods get all free addresses, also without a probe. This also works
+    /// after the recovery has ended
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     confirmed: Confirmed,
 }
@@ -33,12 +38,17 @@ pub(crate) struct SkipNode {
 impl Verb for SkipNode {
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let SkipNode { node: (cluster, name), confirmed } = self;
+        let SkipNode { node: (cluster, name), force, confirmed } = self;
         let full = format!("{cluster}/{name}");
         let known = read(session, "").await?;
-        if !known.recovering {
+        let listed = known.nodes.iter().find(|node| node.full_name() == full);
+        if !known.recovering && force && !listed.is_some_and(Node::is_skipped) {
+            return Err(Error::Usage(
+                "this node is not skipped. `quoratectl recovery status` names the nodes that are",
+            ));
+        } else if !known.recovering && !force {
             print_note("note: the cluster is not recovering, so this changes nothing");
-        } else if !known.nodes.iter().any(|node| node.full_name() == full) {
+        } else if listed.is_none() {
             // Not an error: the cluster may have lost what it knew of the node.
             print_note(&format!(
                 "note: the cluster does not know node {full}. If the name is mistyped, run this again with the right \
@@ -48,14 +58,23 @@ impl Verb for SkipNode {
         }
         if !confirmed.yes {
             confirm::require_terminal()?;
-            let statement = format!(
-                "Until {full} reports, a new pod can get an address that one of its containers uses."
-            );
+            let statement = match force {
+                true => format!(
+                    "Until {full} reports, a new pod can get an address that one of its containers uses."
+                ),
+                false => format!(
+                    "Until {full} reports, new pods get only a part of each pool, and only after a probe."
+                ),
+            };
             confirm::ask(&statement, &full).await?;
         }
-        let request = v1::ExcuseNodeRequest { node: Some(v1::Node { cluster, name }) };
+        let request = v1::ExcuseNodeRequest { node: Some(v1::Node { cluster, name }), force };
         let answer = session.client.excuse_node(request, session.budget()).await;
         answer.map_err(Error::call(format!("{full} was not skipped")))?;
-        output::write(session.output, &Message(format!("the recovery does not wait for {full}")))
+        let done = match force {
+            true => format!("pods get addresses although {full} may use them"),
+            false => format!("the recovery does not wait for {full}"),
+        };
+        output::write(session.output, &Message(done))
     }
 }

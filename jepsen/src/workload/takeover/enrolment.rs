@@ -36,7 +36,9 @@ pub(super) async fn register(site: &Site) -> Result<()> {
 /// Tries to skip a node in a recovery, and returns its line for the list.
 pub(super) async fn skip_node(site: &Site, cluster: &str, name: &str) -> Result<String> {
     let node = Some(v1::Node { cluster: cluster.to_owned(), name: name.to_owned() });
-    drop(site.stage.client()?.excuse_node(v1::ExcuseNodeRequest { node }, CALL).await);
+    drop(
+        site.stage.client()?.excuse_node(v1::ExcuseNodeRequest { node, force: false }, CALL).await,
+    );
     Ok(format!("{cluster}/{name}"))
 }
 

@@ -59,7 +59,9 @@ impl Handler for v1::SkipSilentNodeRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        let node = parse::node("node", &self.node)?;
         let (header, _skipped) = edge.write(Command::SkipSilentNode(self), call).await?;
+        edge.checks.forget(&node);
         Ok(v1::SkipSilentNodeResponse { header })
     }
 }

@@ -132,6 +132,7 @@ pub(super) async fn retire<RT: Runtime>(
     let (header, done) = edge.write(Command::RetireNode(command), call).await?;
     let Done::Retired(released) = done else { return Err(status::unexpected(&done)) };
     edge.agents.forget(&key);
+    edge.checks.forget(&key);
     let released = released.iter().map(view::attachment).collect();
     Ok(v1::RetireNodeResponse { header, released })
 }
@@ -157,12 +158,16 @@ impl Handler for v1::AcceptNodeRequest {
 
 impl Handler for v1::ExcuseNodeRequest {
     fn route(&self) -> Route {
-        Route::change(|call| call.node(&self.node))
+        Route::change(|call| call.node(&self.node).flag("force", self.force))
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let command = Command::ExcuseNode(self.node.unwrap_or_default());
-        let (header, _skipped) = edge.write(command, call).await?;
+        let key = parse::node("node", &self.node)?;
+        // Below version 5, every skip accepts the risk.
+        let by_force = self.force && edge.replica.machine.read(|state| state.has_version_5());
+        let command = if by_force { Command::SkipNodeByForce } else { Command::ExcuseNode };
+        let (header, _skipped) = edge.write(command(view::node(&key)), call).await?;
+        edge.checks.forget(&key);
         Ok(v1::ExcuseNodeResponse { header })
     }
 }

@@ -82,6 +82,11 @@ impl Receiver {
             log.fail(StopReason::Older { seen: seen_here, held });
             return None;
         }
+        // A leader of an earlier term can be one of the time that the cluster has lost.
+        let is_current = message.vote.is_some_and(|it| it.term >= held.term);
+        if is_current && message.envelope.as_ref().is_some_and(|it| !it.may_be_old) {
+            identity.confirm();
+        }
         if let (Some(from), Some(synced)) = (&message.envelope, &message.synced) {
             // A replica has stored its vote of a term before any entry of that term.
             progress.note(from.source, synced.term, Some(codec::parse_log_id(synced)));

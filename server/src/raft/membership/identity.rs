@@ -24,6 +24,8 @@ pub struct Identity {
     /// The cluster id must not change any more. Set only while that is locked.
     is_pinned: AtomicBool,
     shut_out: RwLock<Vec<u64>>,
+    /// See [`Identity::may_be_old`].
+    may_be_old: AtomicBool,
 }
 
 /// A message that is not for this replica.
@@ -63,6 +65,7 @@ impl Identity {
             cluster_id: RwLock::new(cluster_id),
             is_pinned: AtomicBool::new(false),
             shut_out: RwLock::default(),
+            may_be_old: AtomicBool::new(true),
         }
     }
 
@@ -125,10 +128,27 @@ impl Identity {
         *own == cluster_id
     }
 
+    /// Whether its cluster may have started from old copies of the disks, or in place of an earlier cluster. That holds from the
+    /// start of the process until the agents have reported to this replica, or it follows a leader that has no such doubt.
+    pub fn may_be_old(&self) -> bool {
+        self.may_be_old.load(Relaxed)
+    }
+
+    /// Ends that doubt.
+    pub(crate) fn confirm(&self) {
+        self.may_be_old.store(false, Relaxed);
+    }
+
     /// The envelope of a message to that replica.
     pub fn envelope(&self, target: u64) -> Envelope {
         let shut_out = self.shut_out.read().clone();
-        Envelope { cluster_id: self.cluster_id(), source: self.id, target, shut_out }
+        Envelope {
+            cluster_id: self.cluster_id(),
+            source: self.id,
+            target,
+            shut_out,
+            may_be_old: self.may_be_old(),
+        }
     }
 
     /// Checks that a message is for this replica. Any sender will do that is not shut out: Raft decides about it by
@@ -160,6 +180,7 @@ mod tests {
     fn only_messages_to_this_replica_of_this_cluster_are_accepted() {
         let us = Identity::new(7, "quorate-0".into(), "a:1".into(), String::new());
         let to = |cluster_id: &str, target| Envelope {
+            may_be_old: false,
             cluster_id: cluster_id.into(),
             source: 1,
             target,

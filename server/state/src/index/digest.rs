@@ -82,6 +82,7 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
         last_loss,
         basis,
         is_closed,
+        pools_checked,
     } = cluster;
     let mut bytes = Bytes(Vec::with_capacity(128));
     bytes.tag(0).text(cluster_id).text(incarnation).time(*clock).revision(*revision);
@@ -104,6 +105,9 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
             });
         }
     }
+    if let Some(checked) = pools_checked {
+        bytes.tag(6).revision(*checked);
+    }
     xxh3_128(&bytes.0)
 }
 
@@ -120,8 +124,14 @@ fn of_plan(plan: &Plan) -> u64 {
     bytes.list(&plan.pools, |bytes, change| {
         bytes.option(change.before(), |bytes, old| {
             // What agents find and pods ask for does not change the plan.
-            let (ranges, upper_halves) = Default::default();
-            bytes.pool(&Pool { foreign_wall_ms: 0, ranges, upper_halves, ..Pool::clone(old) });
+            let (foreign_wall_ms, ranges, upper_halves, first_add) = Default::default();
+            bytes.pool(&Pool {
+                foreign_wall_ms,
+                ranges,
+                upper_halves,
+                first_add,
+                ..Pool::clone(old)
+            });
         });
         bytes.option(change.after(), |bytes, spec| {
             bytes.pool_spec(spec).flag(spec.disabled);
@@ -273,6 +283,7 @@ impl Bytes {
             upper_halves,
             stands_for,
             keeps_old_order,
+            first_add,
         } = pool;
         self.pool_spec(spec).revision(*created).revision(*updated).flag(*inline);
         // A pool of cluster version 1 has none of these, and keeps its bytes.
@@ -296,6 +307,9 @@ impl Bytes {
         }
         if *keeps_old_order {
             self.tag(6);
+        }
+        if let Some(first_add) = first_add {
+            self.tag(7).revision(*first_add);
         }
         self
     }
@@ -409,6 +423,8 @@ impl Bytes {
             awaits_retired,
             reports_from,
             had_addresses,
+            is_risk_accepted,
+            accepted,
         } = node;
         self.number(*epoch).stamp(*floor).text(boot_id).number(*boot_epoch).number(*retired);
         self.texts(dead_machines).revision(*reported).flag(*waits);
@@ -427,6 +443,12 @@ impl Bytes {
         }
         if *had_addresses {
             self.tag(5);
+        }
+        if *is_risk_accepted {
+            self.tag(6);
+        }
+        if let Some(accepted) = accepted {
+            self.tag(7).revision(*accepted);
         }
         self
     }

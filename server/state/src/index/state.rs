@@ -14,7 +14,7 @@ use crate::model::number::Family;
 use crate::model::placement::Labels;
 use crate::model::record::{Cluster, Node};
 use crate::model::replay::Old;
-use crate::model::types::{AddressKey, ClusterTime, NodeKey, PoolKey};
+use crate::model::types::{AddressKey, ClusterTime, NodeKey, PoolKey, Revision};
 
 /// The replicated state: all decisions of the cluster.
 ///
@@ -31,8 +31,10 @@ pub struct State {
     pub(crate) allocations: Allocations,
     pub(crate) fences: Fences,
     pub(crate) nodes: BTreeMap<NodeKey, Node>,
-    /// The nodes that have [`Node::skipped`] set.
-    pub(crate) skipped: BTreeSet<NodeKey>,
+    /// The nodes that have [`Node::skipped`] set, each after its [`Node::is_risk_accepted`].
+    pub(crate) skipped: BTreeSet<(bool, NodeKey)>,
+    /// The nodes that have a retired machine, each after its [`Node::reports_from`].
+    pub(crate) with_retired: BTreeSet<(Option<Revision>, NodeKey)>,
     pub(crate) labels: BTreeMap<NodeKey, Arc<Labels>>,
     pub(crate) access: AccessRecords,
     pub(crate) spaces: BTreeMap<String, Space>,
@@ -75,7 +77,7 @@ impl State {
     }
 
     /// Whether the rules of this release apply. Until `quoratectl cluster upgrade`, it decides as the last release does.
-    pub(crate) fn has_version_5(&self) -> bool {
+    pub fn has_version_5(&self) -> bool {
         self.cluster.version >= 5
     }
 }

@@ -14,8 +14,8 @@ use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::index::{digest, network_ends};
 use crate::model::number::{Family, number};
-use crate::model::record::{Cooling, Pool, Reservation};
-use crate::model::types::{AddressKey, AttachmentKey, PoolKey};
+use crate::model::record::{Cooling, Node, Pool, Reservation};
+use crate::model::types::{AddressKey, AttachmentKey, NodeKey, PoolKey};
 
 /// Stores or deletes a record without an index, and returns the old one.
 fn set<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, key: &K, new: Option<V>) -> Option<V> {
@@ -47,12 +47,7 @@ impl State {
                 Write::Fence(key, old)
             }
             Write::Node(key, new) => {
-                if new.as_ref().is_some_and(|node| node.skipped.is_some()) {
-                    self.skipped.insert(key.clone());
-                } else {
-                    self.skipped.remove(&key);
-                }
-                let old = set(&mut self.nodes, &key, new);
+                let old = self.write_node(&key, new);
                 Write::Node(key, old)
             }
             Write::Cooling(key, new) => {
@@ -155,6 +150,19 @@ impl State {
             }
         }
         old
+    }
+
+    fn write_node(&mut self, key: &NodeKey, new: Option<Node>) -> Option<Node> {
+        let skipped = |node: &Node| node.skipped.map(|_| (node.is_risk_accepted, key.clone()));
+        let retired =
+            |node: &Node| node.dead_machines.last().map(|_| (node.reports_from, key.clone()));
+        if let Some(old) = self.nodes.get(key) {
+            skipped(old).inspect(|entry| _ = self.skipped.remove(entry));
+            retired(old).inspect(|entry| _ = self.with_retired.remove(entry));
+        }
+        self.skipped.extend(new.as_ref().and_then(skipped));
+        self.with_retired.extend(new.as_ref().and_then(retired));
+        set(&mut self.nodes, key, new)
     }
 
     fn write_cooling(

@@ -71,6 +71,8 @@ pub enum Command {
         /// The revision; the lowest one if it has checked none.
         revision: Revision,
     },
+    /// The agents have checked their containers for the pools of this revision.
+    PoolsChecked(Revision),
     /// Record addresses that another plugin has given.
     Import(Vec<Foreign>),
     /// A node completes its imported allocations.
@@ -132,6 +134,8 @@ pub enum Command {
     CloseRecovery(String),
     /// An operator lets the recovery go on without a node's report.
     SkipNode(NodeKey),
+    /// The same, also after the recovery, and the operator accepts that pods get addresses which the node may use.
+    SkipNodeByForce(NodeKey),
     /// The controller does the same, and keeps back the addresses that the node's pods show in Kubernetes.
     SkipSilentNode {
         /// The incarnation that recovers.
@@ -347,6 +351,17 @@ pub struct NodeReport {
     pub began: Option<Revision>,
     /// If any part has `foreign`: the revision at which the report began.
     pub opened: Option<Revision>,
+    /// What the node knows about other machines.
+    pub retirements: Retirements,
+}
+
+/// The machines that were retired last in a Kubernetes cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Retirements {
+    /// They were retired at this revision.
+    pub revision: Revision,
+    /// The name of each one's node, and its id.
+    pub machines: Vec<(String, String)>,
 }
 
 /// An attachment that a node reports, with its addresses.
@@ -561,10 +576,9 @@ pub struct DeclaredPool {
     pub spec: PoolSpec,
     /// Ignore `spec.disabled`: the request did not set it.
     pub keeps_disabled: bool,
-    /// Ignore `spec.placement`: the request did not set it, perhaps because its sender is too old to
-    /// know it.
+    /// Ignore `spec.placement`: the request did not set it.
     pub keeps_placement: bool,
-    /// The same for the selector, the priority and the former name in `spec.placement`, which are newer than its other parts.
+    /// The same for the selector, the priority and the former name in `spec.placement`, which a request sets apart.
     pub keeps_selection: bool,
     /// If the stored pool has this network, it moves to that of `spec`.
     pub moved_from: Option<IpNet>,

@@ -33,8 +33,8 @@ pub enum Done {
         fresh: bool,
         /// One for each address of its interface.
         sources: Vec<AddressSource>,
-        /// All of them are vacated, so the pod needs no probe.
-        is_vacated: bool,
+        /// What the state knows about other users of them.
+        vacancy: Vacancy,
     },
     /// The release is committed. The attachment no longer has these addresses.
     Released(Vec<IpAddr>),
@@ -90,6 +90,17 @@ pub enum Done {
     Version(u32),
     /// The cluster is initialized.
     Initialized,
+}
+
+/// What the state knows about other users of the addresses that an ADD gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Vacancy {
+    /// Nothing else uses them, so the pod needs no probe.
+    Vacated,
+    /// No pod uses them, but another device may.
+    Unknown,
+    /// A pod of an unreported node may use one of them.
+    InDoubt,
 }
 
 /// How a pod came by an address. It decides whether the plugin probes and announces the address.
@@ -305,6 +316,11 @@ pub enum Refusal {
          `quoratectl recover`"
     )]
     Recovering,
+    /// Only addresses are left that an unreported node probably uses.
+    #[error(
+        "the free addresses are kept back, because a node that a recovery has skipped probably uses them"
+    )]
+    KeptForUnreported,
     /// The cluster was closed, and another one is about to take its place.
     #[error(
         "the cluster is being replaced by one with newer data, which takes a few seconds. If that has stopped, run \

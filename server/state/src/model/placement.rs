@@ -74,6 +74,9 @@ pub enum Misfit {
     /// The parent has subnets without a node, but none of them has an address for the pod.
     #[error("reservations, other pools or their pods keep back all its subnets that have no node")]
     SubnetsKeptBack,
+    /// The parent has subnets without a node, but an unreported node may have them.
+    #[error("its free subnets are kept back for a node that a recovery has skipped")]
+    SubnetsInDoubt,
     /// An inline range has the network of a pool that it cannot use.
     #[error("its network is that of a subnet, or of a pool with limits")]
     Range,
@@ -81,6 +84,9 @@ pub enum Misfit {
     #[error("the virtual machine has {0} in another pod, and cannot take it to this node")]
     Migration(IpAddr),
 }
+
+/// What to do about an address or a subnet that an unreported node may use.
+pub const UNREPORTED_REMEDY: &str = "a node is skipped: see `quoratectl recovery status`";
 
 impl Misfit {
     /// What to do, in at most [`MAX_REMEDY_CHARS`](quorate_proto::limits::MAX_REMEDY_CHARS).
@@ -97,6 +103,7 @@ impl Misfit {
             Misfit::SubnetsKeptBack => {
                 "see `quoratectl reservation list` and `quoratectl pool map`"
             }
+            Misfit::SubnetsInDoubt => UNREPORTED_REMEDY,
             Misfit::Range => "use another range, or change the limits of that pool",
             Misfit::Migration(_) => "migrate to a node of the same pool, or restart the VM",
         }

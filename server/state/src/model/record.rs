@@ -76,6 +76,8 @@ pub struct Cluster {
     pub basis: Option<Arc<Basis>>,
     /// The recovery has been given up for newer data, from which another cluster is formed. This one decides nothing more.
     pub is_closed: bool,
+    /// The agents have checked their containers for the pools of this revision.
+    pub pools_checked: Option<Revision>,
 }
 
 /// How old the data of a recovering cluster is. Only data that is newer is loaded in its place.
@@ -128,6 +130,9 @@ pub struct Pool {
     pub stands_for: Option<String>,
     /// Its group keeps the old order, because the raise of its data would have changed that.
     pub keeps_old_order: bool,
+    /// The first ADD since it has had this network. Until then, another plugin may have assigned its addresses. A parent has
+    /// this for its subnets.
+    pub first_add: Option<Revision>,
 }
 
 /// The addresses of a pool from which one network takes, by the bounds and exclusions in its
@@ -147,6 +152,7 @@ impl Pool {
         Pool {
             stands_for: None,
             keeps_old_order: false,
+            first_add: None,
             spec,
             created,
             updated,
@@ -304,6 +310,10 @@ pub struct Node {
     /// It had addresses that this state lacks, because that comes from a settings backup. Its next complete report or its
     /// retirement clears this.
     pub had_addresses: bool,
+    /// It was skipped by force, so no address is in doubt because of it.
+    pub is_risk_accepted: bool,
+    /// When an operator last accepted a retired machine during a recovery. What other nodes remember cannot undo that.
+    pub accepted: Option<Revision>,
 }
 
 /// A released address that is cooling down.
@@ -319,8 +329,8 @@ pub struct Cooling {
     pub waiter: Waiter,
     /// How much depends on it.
     pub rank: Rank,
-    /// Something may still use it: a device has answered a probe, or the pod's node was not the one to release it. It then
-    /// cools down for as long as one that waits, and so is assigned last.
+    /// Something may still use it: a device has answered a probe, the pod's node was not the one to release it, or an ADD has
+    /// given it up in doubt. It then cools down for as long as one that waits, and so is assigned last.
     pub may_be_used: bool,
 }
 

@@ -60,6 +60,7 @@ impl Apply<'_> {
                 self.set_handover(spec, *if_revision, *end, checked_by.as_ref())
             }
             Command::AgentChecked { node, revision } => Ok(self.agent_checked(node, *revision)),
+            Command::PoolsChecked(revision) => Ok(self.pools_checked(*revision)),
             Command::Import(all) => self.import(all),
             Command::ConfirmImports(confirm) => self.confirm_imports(confirm),
             Command::Access(command) => self.access(command),
@@ -76,6 +77,7 @@ impl Apply<'_> {
                 Ok(self.begin_recovery(of, incarnation, previous))
             }
             Command::SkipNode(node) => self.skip_node(node),
+            Command::SkipNodeByForce(node) => self.skip_node_by_force(node),
             Command::SkipSilentNode { incarnation, node, addresses } => {
                 self.skip_silent_node(incarnation, node, addresses)
             }

@@ -5,6 +5,7 @@
 //! - `pools`: pools, reservations and labels; `subnets`: a subnet for each node.
 //! - `guests`: the addresses of virtual machines.
 //! - `probes`: addresses for which another device answers; `vacated`: those that need no probe.
+//! - `doubt`: addresses that a pod may use of which the cluster does not know yet.
 //! - `imports`: addresses from another plugin, and the ranges that are shared with it.
 //! - `access`: the certificates of nodes, and revocations.
 //! - `recovery`: what nodes report, and a cluster that has lost allocations which they still know.
@@ -15,6 +16,7 @@ mod access;
 pub(crate) mod allocate;
 mod apply;
 mod dispatch;
+pub(crate) mod doubt;
 mod guests;
 mod identity;
 pub(crate) mod imports;

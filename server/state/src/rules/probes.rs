@@ -12,7 +12,7 @@ use crate::index::stored::Write;
 use crate::model::command::{Allocate, ProbeAnswer, ReservationSpec};
 use crate::model::number::{Family, Span, number};
 use crate::model::outcome::AddressSource;
-use crate::model::record::{Allocation, Reservation, Responder};
+use crate::model::record::{Allocation, Cooling, Reservation, Responder};
 use crate::model::types::{AddressKey, Pod};
 use crate::rules::allocate::choice::Pick;
 use crate::rules::apply::Apply;
@@ -22,24 +22,30 @@ impl State {
     /// The source of an address that an ADD has just picked, and that is not assigned yet.
     pub(crate) fn source_of(&self, request: &Allocate, pick: &Pick<'_>) -> AddressSource {
         let (space, address) = (&pick.choice.pool.space, pick.address);
-        let Allocate { attachment, pod, requested, .. } = request;
         let index = self.family_index(space, Family::of(address));
         let had_it = index.and_then(|it| it.cooling.get(&number(address))).is_some_and(|cooling| {
             // The pod's predecessor has had time to end, so another device answers. But on an unreported node it may run on.
             let is_doubtful = cooling.may_be_used
                 && !self.avoids_unreported()
                 && cooling.released.plus_ms(FORCED_REUSE_AFTER_MS) <= self.clock();
-            let (identity, waiter) =
-                (self.returning_identity(attachment, pod), cooling.waiter.stored());
-            let is_waiter = Some(waiter) == identity.as_deref()
-                || !waiter.is_empty() && waiter == self.usable_uid(pod);
-            is_waiter && !is_doubtful || cooling.attachment == *attachment && !cooling.may_be_used
+            self.is_waiter(request, cooling) && !is_doubtful
+                || cooling.attachment == request.attachment && !cooling.may_be_used
         });
-        if had_it || requested.contains(&address) || self.reservation_of(space, address).is_some() {
+        if had_it
+            || request.requested.contains(&address)
+            || self.reservation_of(space, address).is_some()
+        {
             AddressSource::Own
         } else {
             AddressSource::New
         }
+    }
+
+    /// Whether a cooling address waits for the pod of a request, or for its identity.
+    pub(crate) fn is_waiter(&self, request: &Allocate, cooling: &Cooling) -> bool {
+        let (Allocate { attachment, pod, .. }, waiter) = (request, cooling.waiter.stored());
+        Some(waiter) == self.returning_identity(attachment, pod).as_deref()
+            || !waiter.is_empty() && waiter == self.usable_uid(pod)
     }
 
     /// The sources in the answer to an ADD. `picked` is empty if the pod had its addresses already.

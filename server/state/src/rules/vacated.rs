@@ -22,9 +22,11 @@ impl State {
     /// Whether the pod needs no probe for any address of its interface.
     pub(crate) fn is_vacated(&self, allocation: &Allocation) -> bool {
         planted!(TrustsUnusedAddress => return true);
-        allocation.own().all(|held| {
-            self.vacated_in(&held.pool.space, only(held.address.addr())).next().is_some()
-        })
+        allocation.own().all(|held| self.is_vacated_address(&held.pool.space, held.address.addr()))
+    }
+
+    pub(crate) fn is_vacated_address(&self, space: &str, address: IpAddr) -> bool {
+        self.vacated_in(space, only(address)).next().is_some()
     }
 
     /// The intervals that overlap a span, the highest first.

@@ -192,7 +192,10 @@ impl Reconciler {
         let mut ledger = records::read(&session.dir).map_err(Error::Ledger)?.records;
         let here = ThisNode::of(session, Vec::new());
         let mut listed = cluster::list_again(session, &here.node, &mut self.listed).await?;
-        let listing = self.runtimes.list().await.ok().flatten();
+        let listing = self.runtimes.list().await;
+        // A node without a container runtime can never tell more.
+        let has_no_runtime = matches!(listing, Ok(None));
+        let listing = listing.ok().flatten();
         let running = listing.as_ref().map(Listing::running).unwrap_or_default();
         let runs = |record: &Record| running.has(record, &session.boot_id);
         whole_ledger::restore_lost(
@@ -214,6 +217,7 @@ impl Reconciler {
         Ok(Outcome {
             import_problem: imports.problem,
             handovers_checked: imports.checked,
+            has_all_foreign: imports.is_done || has_no_runtime,
             ..Outcome::default()
         })
     }

@@ -64,6 +64,9 @@ pub struct Outcome {
     /// The cluster knows all containers that had addresses of a handover at this revision.
     #[serde(skip)]
     pub handovers_checked: Option<v1::Revision>,
+    /// Only after [`watch`](super::Reconciler::watch): the cluster has every address that another plugin has given here.
+    #[serde(skip)]
+    pub has_all_foreign: bool,
     /// What the leader gets with the next status.
     #[serde(skip)]
     pub findings: v1::Findings,

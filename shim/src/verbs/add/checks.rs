@@ -33,7 +33,7 @@ impl Call {
         Err(failure::of_node("NODE_RENAMED", &self.pools, remedy, &text))
     }
 
-    /// Fails if a claim would get addresses that it has released since, or any attachment only some of its addresses. The
+    /// Fails if an attachment would get addresses that it has released since, or only some of its addresses. The
     /// record stays then: the agent's next report starts a recovery with it, or shows the duplicate.
     pub(super) fn check_with_ledger(
         &self,
@@ -41,8 +41,8 @@ impl Call {
         boot_id: &str,
         allocation: &v1::Allocation,
     ) -> Result<(), Failure> {
-        if self.is_claim() && earlier.supersedes(allocation, boot_id) {
-            let remedy = "read \"Problems with claims\" in the manual";
+        if earlier.supersedes(allocation, boot_id) {
+            let remedy = "the node's agent reports that, and a recovery begins";
             return Err(failure::of_node("RECOVERING", &self.pools, remedy, &failure::LOST_DATA));
         }
         if earlier.has_more_than(allocation, self.addressing.slots.len()) {

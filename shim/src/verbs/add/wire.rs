@@ -12,7 +12,7 @@ use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::v1::{self, AddressSource};
 
 use super::{Call, checks};
-use crate::clock::{Instant, timeout_at};
+use crate::clock::timeout_at;
 use crate::probe::{self, Answer, PROBE_SKIPPED, PROXY_ARP, Skipped};
 use crate::session::Session;
 use crate::verbs::call_summary::CallSummary;
@@ -26,7 +26,14 @@ struct Assigned<'a> {
 }
 
 /// Time that an ADD must have left, beside that of a probe, to ask for another address.
-const ANOTHER_ADDRESS: Duration = Duration::from_secs(1);
+pub(super) const ANOTHER_ADDRESS: Duration = Duration::from_secs(1);
+
+/// What the cluster's answer says about its addresses.
+pub(super) struct Known {
+    pub(super) sources: Vec<i32>,
+    pub(super) is_vacated: bool,
+    pub(super) doubt: Option<v1::Doubt>,
+}
 
 /// Who else has the addresses of an ADD.
 pub(super) enum Others {
@@ -44,7 +51,7 @@ impl Call {
         &self,
         session: &Session,
         allocation: &v1::Allocation,
-        (sources, is_vacated): (&[i32], bool),
+        &Known { ref sources, is_vacated, ref doubt }: &Known,
         summary: &mut CallSummary,
     ) -> Others {
         let Probe { when, main_plugin } = &self.addressing.probe;
@@ -57,7 +64,8 @@ impl Call {
         let has = |source| assigned.iter().any(|it| it.source == source);
         let wait = when.wait(is_vacated);
         let unasked = if is_vacated { Others::None } else { Others::Unknown };
-        if wait.is_none() && !main_plugin.needs_announcement() || has(AddressSource::Migration) {
+        let is_announced = main_plugin.needs_announcement() && doubt.is_none();
+        if wait.is_none() && !is_announced || has(AddressSource::Migration) {
             return unasked;
         }
         planted!(TrustsInheritedAddress if !has(AddressSource::New) => return unasked);
@@ -67,7 +75,7 @@ impl Call {
         {
             return unasked;
         }
-        let answers = match self.run_probe(&assigned, wait).await {
+        let answers = match self.run_probe(&assigned, wait, doubt.is_some()).await {
             Ok(answers) if wait.is_some() => answers,
             Ok(_announced) => return unasked,
             Err(error) => {
@@ -109,6 +117,7 @@ impl Call {
         &self,
         assigned: &[Assigned<'_>],
         wait: Option<Duration>,
+        is_in_doubt: bool,
     ) -> Result<Vec<Answer>, Skipped> {
         let skipped = |why| Err(io::Error::other(why).into());
         if self.is_claim() {
@@ -124,6 +133,7 @@ impl Call {
             wait,
             main_plugin: self.addressing.probe.main_plugin.clone(),
             spare_time,
+            is_in_doubt,
         };
         timeout_at(self.deadline, probe::run(request))
             .await
@@ -133,7 +143,7 @@ impl Call {
     /// What is left of the ADD's time after a probe with this wait, or after an announcement.
     fn time_beside_probe(&self, wait: Option<Duration>) -> Option<Duration> {
         let needed = Probe::time_needed(wait.unwrap_or(probe::ANNOUNCING));
-        self.deadline.saturating_duration_since(Instant::now()).checked_sub(needed)
+        self.time_left().checked_sub(needed)
     }
 
     /// Whether an ADD that was aborted with these answers would get other addresses now, and has the time to probe them.

@@ -150,7 +150,7 @@ impl Cluster {
                 self.state().allocations.clear();
                 self.state().answer(call)
             }
-            Reply::Full(full) => answer(v1::PingResponse { header: None, full }),
+            Reply::Full(full) => answer(v1::PingResponse { full, ..Default::default() }),
         }
     }
 }
@@ -208,7 +208,7 @@ impl State {
             }
             Call::GetAttachment(request) => {
                 let allocation = self.allocations.get(&key(request.attachment.as_ref())).cloned();
-                answer(v1::GetAttachmentResponse { header: None, allocation })
+                answer(v1::GetAttachmentResponse { allocation, ..Default::default() })
             }
             _ => header(v1::Header::default()),
         }

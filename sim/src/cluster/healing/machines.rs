@@ -7,6 +7,7 @@ use std::net::IpAddr;
 
 use futures::future::join_all;
 use futures::lock::Mutex;
+use quorate_proto::reason::IN_DOUBT;
 use quorate_proto::sources::serial;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::{self, NodeCondition};
@@ -185,7 +186,8 @@ impl Machine {
                     .record(RunEvent::PodUses { pod: name, address: Some(address.to_string()) });
                 return self.pods.borrow_mut().push_back((attachment, address));
             }
-            Err("POOL_EXHAUSTED") => self.found_full.set(began),
+            // These pods probe, so a doubt refuses them only the addresses that are kept back.
+            Err("POOL_EXHAUSTED" | IN_DOUBT) => self.found_full.set(began),
             Err(ADDRESS_IN_USE) => self.node.record(RunEvent::AssignedInUse { pod: name }),
             Ok(None) | Err(_) => {}
         }

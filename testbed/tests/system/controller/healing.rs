@@ -166,6 +166,7 @@ async fn a_silent_node_is_skipped_once_it_is_down_and_its_pods_show_their_addres
         )
         .await?;
     site.until_event("It has gone on without local/b").await?;
+    site.cluster.ctl_line("recovery skip-node local/b --force --yes")?;
     let given = fill(&a).await?;
     ensure!(given.len() == 5 && !given.contains(&running.address), "{given:?}");
 

@@ -254,7 +254,10 @@ async fn a_backup_has_the_log_and_the_hourly_counts() -> Result<()> {
         let lost = client.get_address(address_at("10.1.0.1", last + 1), PATIENCE).await;
         assert_eq!(lost.unwrap_err().reason, Some(Reason::LogTrimmed));
         client
-            .excuse_node(v1::ExcuseNodeRequest { node: nodes.first().cloned() }, PATIENCE)
+            .excuse_node(
+                v1::ExcuseNodeRequest { node: nodes.first().cloned(), force: false },
+                PATIENCE,
+            )
             .await?;
         client
             .finish_recovery(v1::FinishRecoveryRequest { nodes: nodes.clone() }, PATIENCE)
@@ -273,7 +276,7 @@ async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart() -> Resu
     cluster.restore_backup(&file)?;
     let node = attachment("n1", "net", "a").node;
     let finish = v1::FinishRecoveryRequest { nodes: node.iter().cloned().collect() };
-    cluster.client().excuse_node(v1::ExcuseNodeRequest { node }, PATIENCE).await?;
+    cluster.client().excuse_node(v1::ExcuseNodeRequest { node, force: false }, PATIENCE).await?;
     cluster.client().finish_recovery(finish, PATIENCE).await?;
     cluster.restart_gracefully(0).await?;
     let lost = cluster.client().get_address(address_at("10.1.0.1", last + 1), PATIENCE).await;

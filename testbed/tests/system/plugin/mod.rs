@@ -2,6 +2,7 @@
 
 mod agent;
 mod cases;
+mod doubt;
 mod end_to_end;
 mod identities;
 mod probes;

@@ -260,6 +260,7 @@ async fn a_running_replica_stops_if_the_leader_knows_more_of_its_disk() -> Resul
     let more = raft::LogId { term: leader.term, leader: 0, index: leader.last_log_index + 100 };
     let message = raft::AppendRequest {
         envelope: Some(raft::Envelope {
+            may_be_old: false,
             cluster_id: header.cluster_id,
             source: leader.id,
             target: follower.id,

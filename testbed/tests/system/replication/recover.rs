@@ -86,6 +86,7 @@ async fn the_newest_settings_and_the_older_addresses_of_a_silent_node_are_loaded
     ensure!(inspect(&cluster, 0).await?.replica == formed, "the backups were loaded again");
     ensure!(cluster.ctl_line("pool list")?.contains("green"));
     ensure!(allocated::addresses(cluster.client()).await?.len() == 2);
+    cluster.ctl_line("recovery skip-node local/worker-2 --force --yes")?;
     assert_whole(&cluster, &one, &running).await?;
     ensure!(recover(&cluster, BOTH, "--backups kept")?.contains("nothing to recover"));
     Ok(())
@@ -325,7 +326,7 @@ async fn the_answers_of_a_person_outlast_the_loss_of_the_leader() -> Result<()> 
     keys.write_all(b"finish\n")?;
     until_contains("to have a leader again", shown).await?;
     cluster.restart(0)?;
-    until_contains("unlikely, but possible: local/a.", shown).await?;
+    until_contains("only after a probe: local/a.", shown).await?;
     drop(keys);
     ensure!(terminal.wait()?.success());
 
@@ -353,7 +354,7 @@ async fn the_answers_of_a_person_do_not_finish_the_next_recovery() -> Result<()>
     until_contains("has changed meanwhile", shown).await?;
     ensure!(cluster.ctl_line("recovery status")?.contains("the cluster is recovering"));
     keys.write_all(b"unknown\nfinish\n")?;
-    until_contains("unlikely, but possible: local/a.", shown).await?;
+    until_contains("only after a probe: local/a.", shown).await?;
     drop(keys);
     ensure!(terminal.wait()?.success());
     Ok(())
@@ -378,7 +379,7 @@ async fn a_person_confirms_and_says_what_became_of_each_silent_node() -> Result<
         cluster,
         "recover\nunknown\nunknown\n\nlocal/c\nperhaps\nDead\nunknown\nunknown\nfinish\n",
     )?;
-    ensure!(printed.contains("unlikely, but possible: local/b, local/c."), "{printed}");
+    ensure!(printed.contains("only after a probe: local/b, local/c."), "{printed}");
     ensure!(printed.contains("all nodes with pods: local/a, local/b."), "{printed}");
     ensure!(!printed.contains("takeover") && !printed.contains("virtual machine"), "{printed}");
     ensure!(cluster.ctl_line("address list -o name")?.trim() == "10.20.0.2");

@@ -189,6 +189,8 @@ impl State {
             let are_all_assigned = entry.subnet_capacity() <= assigned as u128;
             return Err(misfit(if are_all_assigned {
                 Misfit::NoSubnetLeft
+            } else if self.doubted_node().is_some() {
+                Misfit::SubnetsInDoubt
             } else {
                 Misfit::SubnetsKeptBack
             }));

@@ -99,8 +99,8 @@ impl Apply<'_> {
         let allocation = Arc::new(allocation);
         self.store(&allocation);
         let sources = self.state.sources(&allocation, Vec::new());
-        let is_vacated = self.state.is_vacated(&allocation);
-        Done::Allocated { allocation, fresh: false, sources, is_vacated }
+        let vacancy = self.state.vacancy(&allocation, self.state.doubts_any(&allocation));
+        Done::Allocated { allocation, fresh: false, sources, vacancy }
     }
 
     /// Assigns the addresses of the pod interface's older sandbox, those of another launcher pod, or
@@ -125,7 +125,7 @@ impl Apply<'_> {
         }
         planted!(MovesByName => self.end_namesakes(attachment, &request.pod, false));
         let mut has_returned = passed.as_ref().is_some_and(|older| older.has_returned);
-        let mut picked = Vec::new();
+        let (mut picked, mut is_in_doubt) = (Vec::new(), false);
         let mut addresses: Vec<_> =
             match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
                 Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
@@ -133,6 +133,7 @@ impl Apply<'_> {
                     let picks = pick_new(self.state, request, &slots, fits, self.now())?;
                     has_returned = picks.iter().any(|pick| returns_to(self.state, request, pick));
                     picked.extend(picks.iter().map(|pick| self.state.source_of(request, pick)));
+                    is_in_doubt = picks.iter().any(|pick| self.state.doubts_pick(request, pick));
                     self.hand_out(request, &picks)
                 }
             };
@@ -159,6 +160,7 @@ impl Apply<'_> {
         let allocation = Arc::new(allocation);
         self.store(&allocation);
         self.record_ranges(&attachment.network, &slots);
+        self.note_first_add(&allocation);
         for assigned in &allocation.addresses {
             let address = assigned.address.addr();
             self.event(EventKind::Allocated, &assigned.pool, address, &allocation);
@@ -167,8 +169,8 @@ impl Apply<'_> {
             self.cool_down_unowned(&older, None, false);
         }
         let sources = self.state.sources(&allocation, picked);
-        let is_vacated = self.state.is_vacated(&allocation);
-        Ok(Done::Allocated { allocation, fresh: true, sources, is_vacated })
+        let vacancy = self.state.vacancy(&allocation, is_in_doubt);
+        Ok(Done::Allocated { allocation, fresh: true, sources, vacancy })
     }
 
     /// Assigns the picked addresses: ends their cool-down, and moves the cursors of sequential

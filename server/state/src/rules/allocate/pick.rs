@@ -43,7 +43,11 @@ pub(crate) fn pick<'a>(
             *pick = search.pick_free(choices);
         }
         if pick.is_none() {
-            return Err(search.exhausted(slot, choices));
+            let is_kept = |choice: &Choice| state.doubts(&choice.pool) && search.has_free(choice);
+            return Err(match choices.iter().any(is_kept) {
+                true => Refusal::KeptForUnreported,
+                false => search.exhausted(slot, choices),
+            });
         }
     }
     Ok(picks.into_iter().flatten().collect())
@@ -281,7 +285,11 @@ impl<'s, 'a> Search<'s, 'a> {
     fn next_in_order(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
         self.needed(choices).find_map(|choice| {
             let number = self.least_likely_in_use(choice);
-            Some((choice, number.or_else(|| self.next_from(choice, choice.span.first))?))
+            let lowest = || self.next_from(choice, choice.span.first);
+            Some((
+                choice,
+                number.or_else(|| lowest().filter(|it| self.is_open_to_all(choice, *it)))?,
+            ))
         })
     }
 
@@ -313,7 +321,7 @@ impl<'s, 'a> Search<'s, 'a> {
         let upper_half = recovery::upper_half(self.state, choice)?;
         self.next_from(choice, upper_half).or_else(|| {
             let mut released = recovery::released_since(self.state, choice, self.now);
-            released.find(|number| self.allows(choice, *number))
+            released.find(|number| self.is_open_to_all(choice, *number))
         })
     }
 
@@ -356,7 +364,7 @@ impl<'s, 'a> Search<'s, 'a> {
 
     fn longest_released_of(&self, choice: &Choice) -> Option<CoolingKey> {
         let index = self.family_index(choice).filter(|_| !choice.disabled)?;
-        let is_allowed = |(_, _, number): &CoolingKey| self.allows(choice, *number);
+        let is_allowed = |(_, _, number): &CoolingKey| self.is_open_to_all(choice, *number);
         let net = Span::of_net(choice.cidr);
         if let Some(cidr) = index.cidrs.get(choice.cidr.prefix_len(), net) {
             return cidr.cooling.iter().copied().find(is_allowed);
@@ -371,6 +379,11 @@ impl<'s, 'a> Search<'s, 'a> {
         choice.span.first <= number
             && number <= choice.span.last
             && self.blocked_up_to(choice, number).is_none()
+    }
+
+    /// The same for a pod that has no claim to the number.
+    fn is_open_to_all(&self, choice: &Choice, number: u128) -> bool {
+        self.allows(choice, number) && !recovery::is_kept_for_unreported(self.state, choice, number)
     }
 
     /// If a number is excluded, a gateway, already picked, closed by a handover or another pool, or

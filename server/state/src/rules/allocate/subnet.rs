@@ -35,8 +35,9 @@ impl State {
         if self.replays(Old::LowestUnreservedSubnet) {
             return search.lowest(parent.span, Wanted::Unreserved);
         }
-        let parts = recovery::parts_for_subnets(self, parent).chain(search.parts_for_pod());
-        parts.chain([parent.span]).find_map(|part| {
+        let rest = search.parts_for_pod().chain([parent.span]);
+        let rest = rest.filter(|_| self.doubted_node().is_none());
+        recovery::parts_for_subnets(self, parent).chain(rest).find_map(|part| {
             search.lowest(part, Wanted::Unused).or_else(|| search.lowest(part, Wanted::Any))
         })
     }

@@ -111,7 +111,9 @@ impl Apply<'_> {
             return;
         }
         // Bounds and exclusions of a pool do not count: a range in a configuration has its own.
-        let pools = state.pools_of_address(space, address);
+        let mut pools = state.pools_of_address(space, address);
+        // The first check of a pool finds the pods from before a change of `type`.
+        pools.retain(|pool| state.unchecked_pool(pool).is_none());
         pools.into_iter().for_each(|key| self.set_foreign_wall_ms(key, self.at.wall_ms));
     }
 

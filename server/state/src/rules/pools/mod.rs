@@ -147,11 +147,13 @@ impl Apply<'_> {
         }
         let keeps_old_order = self.settle_order(&key, &spec.placement);
         let old = self.state.pool(&key).cloned();
-        if old.as_ref().is_none_or(|old| old.spec.cidr != spec.cidr) {
+        let same_network = old.as_ref().filter(|old| old.spec.cidr == spec.cidr);
+        let first_add = same_network.and_then(|old| old.first_add);
+        if same_network.is_none() {
             self.note_widened();
         }
         let mut pool = match old {
-            Some(old) => Pool { spec, updated, stands_for: None, ..Pool::clone(&old) },
+            Some(old) => Pool { spec, updated, stands_for: None, first_add, ..Pool::clone(&old) },
             None => Pool { created: updated, updated, ..Pool::of(spec) },
         };
         (pool.inline, pool.keeps_old_order) = (inline.unwrap_or(pool.inline), keeps_old_order);

@@ -108,7 +108,16 @@ pub(crate) fn has_all_kept(state: &State, launcher: &Allocation) -> bool {
 
 /// Where the search for a free address begins; `None` unless a node is unreported.
 pub(crate) fn upper_half(state: &State, choice: &Choice) -> Option<u128> {
-    state.avoids_unreported().then(|| state.upper_half_of_range(&choice.pool, choice.span))
+    (state.avoids_unreported() && !state.is_known_subnet(&choice.pool))
+        .then(|| state.upper_half_of_range(&choice.pool, choice.span))
+}
+
+/// Whether an address is kept from new pods, because an unreported node probably uses it.
+pub(crate) fn is_kept_for_unreported(state: &State, choice: &Choice, number: u128) -> bool {
+    planted!(AssignsLowerHalf => return false);
+    state.doubts(&choice.pool)
+        && Some(number) < upper_half(state, choice)
+        && !state.is_vacated_address(&choice.pool.space, choice.span.family.address(number))
 }
 
 /// The addresses of a choice that were released while a node was unreported, and whose cool-down is over.
@@ -139,7 +148,7 @@ pub(crate) fn parts_for_subnets<'a>(
 pub(crate) fn upper_halves(state: &State, picks: &[Pick<'_>]) -> Vec<(PoolKey, IpAddr)> {
     let mut starts = Vec::new();
     for Pick { choice, .. } in picks {
-        let Some(start) = upper_half(state, choice) else { break };
+        let Some(start) = upper_half(state, choice) else { continue };
         let family = choice.span.family;
         starts.push((choice.pool.clone(), family.address(start)));
         if let Some(subnet) = &choice.new_subnet

@@ -14,6 +14,7 @@ mod imports;
 mod pools;
 mod record;
 mod report;
+mod retired;
 mod shown;
 pub(crate) mod sources;
 pub(crate) mod status;
@@ -59,10 +60,27 @@ impl Apply<'_> {
         let revision = self.at.revision;
         let skipped = (!self.state.replays(Old::TrustsSkippedNodes)).then_some(revision);
         let known = self.state.nodes.get(node).cloned().unwrap_or_default();
-        let marked = Node { reported: revision, waits: false, opened: None, skipped, ..known };
+        let marked = Node {
+            reported: revision,
+            waits: false,
+            opened: None,
+            skipped,
+            is_risk_accepted: false,
+            ..known
+        };
         self.write(Write::Node(node.clone(), Some(marked)));
         if skipped.is_none() {
             self.renew_allocations_of(node);
+        }
+        Ok(Done::Skipped)
+    }
+
+    /// The same, also after the recovery. No address is in doubt because of the node then.
+    pub(crate) fn skip_node_by_force(&mut self, node: &NodeKey) -> Outcome {
+        self.skip_node(node)?;
+        if let Some(known) = self.state.nodes.get(node).filter(|known| known.skipped.is_some()) {
+            let accepted = Node { is_risk_accepted: true, ..known.clone() };
+            self.write(Write::Node(node.clone(), Some(accepted)));
         }
         Ok(Done::Skipped)
     }

@@ -112,6 +112,7 @@ impl Apply<'_> {
         if reports_from.is_some_and(|at| lacks_parts || report.began.is_some_and(|it| it < at)) {
             return Done::Reported { waits: true };
         }
+        self.restore_retirements(report);
         let is_awaited = self.state.awaits(report);
         for record in &report.records {
             if record.gone && self.state.cluster.recovering.is_some() {

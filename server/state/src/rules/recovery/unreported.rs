@@ -1,7 +1,8 @@
 //! Going on without a node (docs/develop/semantics.md#unreported-nodes).
 //!
 //! A skipped node may use addresses that the cluster has lost. Pools fill from below, so those lie in the gaps, or just above the
-//! highest known address. New pods therefore get the *upper half* of the space above that address first.
+//! highest known address. New pods therefore get the *upper half* of the space above that address. They get the rest only
+//! if an operator accepts the risk.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::index::stored::Write;
 use crate::model::number::{Span, number};
 use crate::model::record::Pool;
 use crate::model::replay::Old;
-use crate::model::types::PoolKey;
+use crate::model::types::{NodeKey, PoolKey};
 use crate::rules::apply::Apply;
 
 /// Most upper halves that a pool keeps. That of a further range moves up with each ADD.
@@ -28,6 +29,25 @@ impl State {
         !self.skipped.is_empty()
             && self.cluster.recovering.is_none()
             && !self.replays(Old::IgnoresUnreported)
+    }
+
+    /// An unreported node whose risk no operator has accepted.
+    pub fn doubted_node(&self) -> Option<&NodeKey> {
+        let (is_risk_accepted, node) = self.skipped.first()?;
+        (!is_risk_accepted && self.has_version_5() && self.avoids_unreported()).then_some(node)
+    }
+
+    /// Whether such a node may use addresses of a pool, which need not exist yet.
+    pub(crate) fn doubts(&self, pool: &PoolKey) -> bool {
+        self.doubted_node().is_some() && !self.is_known_subnet(pool)
+    }
+
+    /// Whether a pool is a subnet that its node has had since the recovery. One that an ADD has got since has an upper half.
+    pub(super) fn is_known_subnet(&self, pool: &PoolKey) -> bool {
+        self.has_version_5()
+            && self.pools.get(pool).is_some_and(|entry| {
+                entry.is_subnet && !entry.is_unassigned() && entry.pool.upper_halves.is_empty()
+            })
     }
 
     /// Where the upper half of a range begins.
@@ -52,7 +72,7 @@ impl State {
         Some(start & !mask)
     }
 
-    /// The upper half of a parent, and then each subnet in which an address was released.
+    /// The upper half of a parent. Unless the parent is in doubt, each subnet follows in which an address was released.
     pub(super) fn parts_least_likely_in_use(
         &self,
         parent: &PoolEntry,
@@ -64,9 +84,9 @@ impl State {
                 index.cooling.range(from..).next().filter(|(it, _)| **it <= span.last)?;
             Some(Span { first: number & !mask, last: number | mask, ..span })
         };
-        let released = std::iter::successors(released_from(span.first), move |last| {
-            released_from(last.last.checked_add(1)?)
-        });
+        let first = released_from(span.first).filter(|_| self.doubted_node().is_none());
+        let released =
+            std::iter::successors(first, move |last| released_from(last.last.checked_add(1)?));
         Some(
             std::iter::once(Span { first: self.upper_half_of_parent(parent)?, ..span })
                 .chain(released),

@@ -128,8 +128,10 @@ impl Apply<'_> {
     /// they have another owner or pass to another launcher pod.
     pub(crate) fn end(&mut self, allocation: &Allocation, kind: EventKind) -> Vec<IpAddr> {
         // Its guest may have migrated, and nothing tells to which launcher pod.
-        let may_be_used = is_of_unknown_vm(&allocation.pod);
-        self.end_as(allocation, kind, may_be_used)
+        let has_unknown_guest = is_of_unknown_vm(&allocation.pod);
+        // Otherwise the pod's next ADD would count as a return to its own address.
+        let is_given_up_in_doubt = kind == EventKind::Aborted && self.state.doubts_any(allocation);
+        self.end_as(allocation, kind, has_unknown_guest || is_given_up_in_doubt)
     }
 
     /// The same if somebody else than its node ends it, so that nobody has seen its pod end.

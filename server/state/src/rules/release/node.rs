@@ -15,6 +15,16 @@ use crate::rules::recovery::certainty::Certainty;
 /// time.
 const MAX_DEAD_MACHINES: usize = 16;
 
+impl Node {
+    pub(crate) fn add_dead_machine(&mut self, machine_id: &str) {
+        if !self.dead_machines.iter().any(|dead| dead == machine_id) {
+            self.dead_machines.push(machine_id.to_owned());
+        }
+        let forgotten = self.dead_machines.len().saturating_sub(MAX_DEAD_MACHINES);
+        self.dead_machines.drain(..forgotten);
+    }
+}
+
 impl Apply<'_> {
     /// Releases all addresses of a dead node, or of one of its machines, and ends the node's
     /// epochs: requests that are still in flight have an epoch that is out of date.
@@ -29,7 +39,7 @@ impl Apply<'_> {
         machine_id: Option<&str>,
         silent_at: Option<Revision>,
     ) -> Outcome {
-        let known = self.known(node)?;
+        let mut known = self.known(node)?;
         let of_machine =
             |allocation: &Arc<Allocation>| machine_id.is_none_or(|id| allocation.machine_id == id);
         let dead = self.state.allocations_of_node(node, None).filter(of_machine);
@@ -46,22 +56,16 @@ impl Apply<'_> {
         let floor = dead.iter().map(|allocation| allocation.latest).fold(known.floor, Stamp::max);
         // One above the highest seen: requests of the next boot may already be in flight.
         let epoch = known.epoch.saturating_add(1);
-        let mut dead_machines = known.dead_machines;
         let enrolled = self.retire_enrolment(node, machine_id);
         let named = dead.iter().map(|dead| dead.machine_id.as_str()).chain(machine_id);
         for machine in named.chain(enrolled.as_deref()).filter(|machine| !machine.is_empty()) {
-            if !dead_machines.iter().any(|dead| dead == machine) {
-                dead_machines.push(machine.to_owned());
-            }
+            known.add_dead_machine(machine);
         }
-        let forgotten = dead_machines.len().saturating_sub(MAX_DEAD_MACHINES);
-        dead_machines.drain(..forgotten);
         // A recovery need not wait for the report of a dead node.
         let over = self.state.cluster.recovering.is_some() && machine_id.is_none();
         let reported = if over { self.at.revision } else { known.reported };
         let waits = known.waits && !over;
-        let mut ended =
-            Node { epoch, floor, retired: epoch, dead_machines, reported, waits, ..known };
+        let mut ended = Node { epoch, floor, retired: epoch, reported, waits, ..known };
         if machine_id.is_none() {
             (ended.checked, ended.opened, ended.had_addresses) = (None, None, false);
         }
@@ -85,7 +89,11 @@ impl Apply<'_> {
 
     /// Bars the machine that has the node's certificate, if it is among the retired ones, and
     /// returns its id. An open invitation is for a new machine, unless the whole node is retired.
-    fn retire_enrolment(&mut self, node: &NodeKey, machine_id: Option<&str>) -> Option<String> {
+    pub(crate) fn retire_enrolment(
+        &mut self,
+        node: &NodeKey,
+        machine_id: Option<&str>,
+    ) -> Option<String> {
         quorate_bugs::planted!(RenewsRetired => return None);
         let enrolled = self.state.enrolment(node)?.machine_id.clone();
         if machine_id.is_some_and(|id| id != enrolled) {
@@ -108,6 +116,9 @@ impl Apply<'_> {
             // It is alive, and may use addresses that the cluster has released: a recovery needs
             // its report.
             known.reported = Revision::default();
+            if self.state.is_recovering() && self.state.has_version_5() {
+                known.accepted = Some(self.at.revision);
+            }
             self.write(Write::Node(node.clone(), Some(known)));
         }
         if self.state.enrolment(node).is_some_and(|one| one.retired && one.machine_id == machine_id)
@@ -134,7 +145,7 @@ impl Apply<'_> {
 
     /// The record of a node that has called, has enrolled or has addresses. Any other name is refused as a
     /// mistake.
-    fn known(&self, node: &NodeKey) -> Result<Node, Refusal> {
+    pub(crate) fn known(&self, node: &NodeKey) -> Result<Node, Refusal> {
         match self.state.node(node) {
             Some(known) => Ok(known.clone()),
             None if self.state.holds_any(node) || self.state.enrolment(node).is_some() => {

@@ -15,6 +15,7 @@ use quorate_state::command::{
     Allocate, Collect, Command, InlineRange, NodeReport, PoolChoice, Release, ReportedAttachment,
     Slot,
 };
+use quorate_state::outcome::{AddressSource, Vacancy};
 use quorate_state::record::Allocation;
 use quorate_state::types::{AddressKey, AttachmentKey, NodeKey, Pod, Revision, Stamp};
 use quorate_state::{At, Done, Outcome, Refusal, State, VERSION};
@@ -58,6 +59,7 @@ enum Action {
     Retire(u8),
     Accept(u8),
     Skip(u8),
+    SkipByForce(u8),
     /// The controller skips the node with the addresses of its pods, and with the forged one that ends in this number.
     SkipSilent(u8, u8),
     /// Skips the nodes that have not reported, and ends the recovery.
@@ -88,6 +90,7 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
         1 => (0..NODES).prop_map(Action::Retire),
         3 => (0..NODES).prop_map(Action::Accept),
         1 => (0..NODES).prop_map(Action::Skip),
+        2 => (0..NODES).prop_map(Action::SkipByForce),
         4 => (0..NODES, 0..8_u8).prop_map(|(index, forged)| Action::SkipSilent(index, forged)),
         4 => Just(Action::Finish),
         2 => Just(Action::BackUp),
@@ -161,6 +164,7 @@ impl World {
                 self.say(&Command::AcceptNode { node: node(index), machine_id: MACHINE.into() }),
             ),
             Action::Skip(index) => drop(self.say(&Command::SkipNode(node(index)))),
+            Action::SkipByForce(index) => drop(self.say(&Command::SkipNodeByForce(node(index)))),
             Action::SkipSilent(index, forged) => self.skip_silent(index, forged),
             Action::Finish => {
                 (0..NODES).for_each(|index| self.act(Action::Skip(index)));
@@ -240,9 +244,25 @@ impl World {
         let answer = match self
             .stamped(|stamp| Command::Allocate(Box::new(Allocate { stamp, ..request.clone() })))
         {
-            Ok(Done::Allocated { allocation, .. }) => allocation,
+            Ok(Done::Allocated { allocation, sources, vacancy, .. }) => {
+                let is_doubted = |it: &Container| {
+                    let node = self.state.node(&it.answer.attachment.node);
+                    address(&it.answer) == address(&allocation)
+                        && node.is_some_and(|node| node.skipped.is_some() && !node.is_risk_accepted)
+                };
+                if sources == [AddressSource::New] && self.running.iter().any(is_doubted) {
+                    assert_eq!(
+                        vacancy,
+                        Vacancy::InDoubt,
+                        "{user:?} got an unreported pod's address"
+                    );
+                    self.reached.insert("an ADD for the address of an unreported pod");
+                }
+                allocation
+            }
             Err(
                 Refusal::Recovering
+                | Refusal::KeptForUnreported
                 | Refusal::PoolExhausted { .. }
                 | Refusal::AddressDisputed(_)
                 | Refusal::Retired { .. },
@@ -419,7 +439,7 @@ fn each_kind_of_add_meets_a_recorded_rival_in_a_recovery_and_after_it() {
     let (mut runner, mut reached) = (TestRunner::deterministic(), Reached::new());
     for _ in 0..1_000 {
         reached.extend(World::run(&actions().new_tree(&mut runner).unwrap().current()));
-        if reached.len() == 8 {
+        if reached.len() == 9 {
             return;
         }
     }

@@ -144,6 +144,7 @@ impl From<&Refusal> for Kind {
             Refusal::AlreadyInitialized => Kind::AlreadyInitialized,
             Refusal::Access(_) => unreachable!("no sequence enrols a node"),
             Refusal::Recovering
+            | Refusal::KeptForUnreported
             | Refusal::Closed
             | Refusal::NotInThatRecovery
             | Refusal::AddressDisputed(_)

@@ -257,6 +257,8 @@ impl Model {
             | Command::BeginRecovery { .. }
             | Command::CloseRecovery(_)
             | Command::SkipNode(_)
+            | Command::SkipNodeByForce(_)
+            | Command::PoolsChecked(_)
             | Command::SkipSilentNode { .. }
             | Command::FinishRecovery { .. } => unreachable!("no sequence says this"),
         }

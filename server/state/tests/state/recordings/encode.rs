@@ -79,6 +79,8 @@ pub(super) fn command(command: &Command) -> storage::Command {
         }
         Command::CloseRecovery(incarnation) => Message::CloseRecovery(incarnation.clone()),
         Command::SkipNode(node) => Message::ExcuseNode(view::node(node)),
+        Command::SkipNodeByForce(node) => Message::SkipNodeByForce(view::node(node)),
+        Command::PoolsChecked(revision) => Message::PoolsChecked(view::revision(*revision)),
         Command::SkipSilentNode { incarnation, node, addresses } => {
             Message::SkipSilentNode(v1::SkipSilentNodeRequest {
                 incarnation: incarnation.clone(),
@@ -130,6 +132,7 @@ fn allocate(ask: &Allocate) -> v1::AllocateRequest {
         replaces: ask.replaces.clone(),
         live_migration: ask.live_migration,
         bridge_is_gateway: ask.bridge_is_gateway,
+        is_in_ledger: false,
         routers: texts(&ask.routers)
     })
 }
@@ -309,7 +312,9 @@ fn report(part: &NodeReport) -> v1::ReportRequest {
         incarnation: &part.begun,
         foreign: each(&part.foreign, record),
         began: part.began.map(view::revision),
-        opened: part.opened.map(view::revision)
+        opened: part.opened.map(view::revision),
+        retirements: (!part.retirements.machines.is_empty())
+            .then(|| view::retirements(part.retirements.clone()))
     })
 }
 

@@ -7,7 +7,7 @@
 //!   `replaces=C` names the only older sandbox that it may replace. `identity=NAME` and
 //!   `live-migration` are the keys of the configuration, and `routers=A,B` its other routers.
 //! - `release`, `abort container=C [spooled] [previous=A,B]`: a DEL, and the abort of an ADD.
-//! - `probe`: an ADD whose plugin probes; see `probe.rs`.
+//! - `probe`: an ADD whose plugin probes; see `probe.rs`. `doubt`, `pools-checked`, `retirements`: see `doubt.rs`.
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present
 //!   revision.
 //! - `retire NODE [machine=M]`, `accept NODE machine=M`: decisions of an operator. With
@@ -18,7 +18,7 @@
 //!   `placement.rs` has the words for groups, limits and subnets, and the commands `label`, `subnets`
 //!   and `explain`.
 //! - `initialize ID recovering`, `restore ID [settings]`, `recover OLD NEW`: start a recovery. `report
-//!   [node=N] [more] [gone] [running] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `skip NODE`:
+//!   [node=N] [more] [gone] [running] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `skip NODE [force]`:
 //!   skip the report of a node. `finish [NODE …]`: end the recovery; without names, with all known
 //!   nodes. The records of a report can be `imported`, or `foreign` (not in the ledger; the report
 //!   then began just now, or at `opened=REVISION`). They can have `kept=`, `spare=` and `routers=`.
@@ -60,6 +60,9 @@ use super::words::{Words, duration_ms, network, networks, parse, span};
 use super::{Runner, placement, show, state_of};
 
 const WHO: [&str; 7] = ["node", "container", "if", "network", "space", "machine", "stamp"];
+/// The other words of a report that name no container.
+const OF_REPORT: &str = "pod identity uid boot more waits unclear gone running begun imported foreign opened kept spare \
+                         routers gateway began pool retirements";
 
 impl Runner {
     pub(super) fn command(&mut self, line: &str) -> Result<String, String> {
@@ -103,6 +106,10 @@ impl Runner {
             "skip-silent" => self.apply(skip_silent(&words)?),
             "forgotten" => self.forgotten(&words),
             "report" => self.apply(Command::Report(self.report(&words)?)),
+            "skip" if words.has("force") => {
+                self.apply(Command::SkipNodeByForce(node(words.plain(0)?)))
+            }
+            "doubt" | "pools-checked" | "retirements" => self.of_doubt(&words),
             "skip" => self.apply(Command::SkipNode(node(words.plain(0)?))),
             "finish" => self.finish(&words),
             "version" => self.apply(Command::RaiseVersion(parse(words.plain(0)?)?)),
@@ -252,15 +259,7 @@ impl Runner {
     /// `CONTAINER=ADDRESS/LENGTH,...` for each record.
     fn report(&self, words: &Words<'_>) -> Result<NodeReport, String> {
         let stamp = self.stamp(words)?;
-        let others = [
-            &WHO[..],
-            &[
-                "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "running",
-                "begun", "imported", "foreign", "opened", "kept", "spare", "routers", "gateway",
-                "began", "pool",
-            ],
-        ]
-        .concat();
+        let others = Vec::from_iter(WHO.into_iter().chain(OF_REPORT.split(' ')));
         let space = words.text_or("space", "default");
         let reported = |name: &str| -> Result<Vec<ReportedAddress>, String> {
             let all = words.list(name)?.into_iter();
@@ -297,6 +296,11 @@ impl Runner {
             opened = Some(revision(words, "opened")?.unwrap_or(self.state.cluster().revision));
         }
         Ok(NodeReport {
+            retirements: if words.has("retirements") {
+                self.retirements.clone()
+            } else {
+                Default::default()
+            },
             node: attachment(words).node,
             machine_id: words.text_or("machine", "m1"),
             records,
@@ -412,7 +416,7 @@ fn declare(line: &str) -> Result<Command, String> {
                 spec: pool(&words, None)?,
                 keeps_disabled: words.text("disabled").is_none(),
                 keeps_placement: words.has("old-client"),
-                keeps_selection: words.has("old-client") || words.has("client-0.3"),
+                keeps_selection: words.has("old-client") || words.has("no-selection"),
                 moved_from: words.text("moved-from").map(network).transpose()?,
             }),
             "reserve" => declared.reservations.push(reserve(&words)?),

@@ -3,6 +3,7 @@
 //! Reading order: [`command`], [`words`], [`show`].
 
 mod command;
+mod doubt;
 mod handover;
 mod placement;
 mod probe;
@@ -13,6 +14,7 @@ mod words;
 use std::collections::BTreeMap;
 
 use crate::recordings::OnTape as _;
+use quorate_state::command::Retirements;
 use quorate_state::types::ClusterTime;
 use quorate_state::{At, Command, State, VERSION};
 
@@ -23,6 +25,8 @@ pub(crate) struct Runner {
     clock_ms: u64,
     /// States by the names under which they were saved.
     saved: BTreeMap<String, State>,
+    /// What the nodes keep for a recovery.
+    retirements: Retirements,
 }
 
 /// An empty state of a cluster with that version.
@@ -34,7 +38,8 @@ pub(crate) fn state_of(version: u32) -> State {
 
 impl Runner {
     pub(crate) fn new() -> Runner {
-        Runner { state: state_of(VERSION), index: 0, clock_ms: 0, saved: BTreeMap::new() }
+        let (saved, retirements) = Default::default();
+        Runner { state: state_of(VERSION), index: 0, clock_ms: 0, saved, retirements }
     }
 
     fn at(&self) -> At {

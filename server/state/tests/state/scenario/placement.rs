@@ -2,7 +2,7 @@
 //!
 //! - A pool takes `group=G nodes=C/N,N labels=K:V,K:V namespaces=C/NS,NS selector=K,K:V|V priority=`. `per-node=PREFIX` makes it a
 //!   parent, after which come `gateway-index=I`, `exclude-indexes=FIRST-LAST` and `declared-only`. In a
-//!   declaration, `old-client` leaves all of them unset, and `client-0.3` the selector and the priority.
+//!   declaration, `old-client` leaves all of them unset, and `no-selection` the selector and the priority.
 //! - `label NODE [set=K:V,K:V] [remove=K] [replace] [forget]`.
 //! - `subnets`: which node has which subnet. `explain …`: like `allocate`, but prints what each pool offers.
 
@@ -21,7 +21,7 @@ use super::words::{Words, parse};
 pub(super) const WORDS: [&str; 12] = [
     "selector",
     "priority",
-    "client-0.3",
+    "no-selection",
     "group",
     "nodes",
     "labels",

@@ -5,6 +5,7 @@ use quorate_proto::mac::Mac;
 use quorate_state::Done;
 use quorate_state::command::{Allocate, Command, PoolChoice, ProbeAnswer, Release};
 use quorate_state::outcome::AddressSource;
+use quorate_state::outcome::Vacancy;
 use quorate_state::record::Assigned;
 
 use super::words::{Words, parse};
@@ -16,12 +17,17 @@ impl Runner {
         let command = self.allocate(&words.without(&["answers", "mac"]))?;
         let (outcome, changes) = self.state.apply_on_tape(&command, self.at());
         let mut text = show::outcome(&outcome, &changes);
-        let (Command::Allocate(add), Ok(Done::Allocated { allocation, sources, is_vacated, .. })) =
+        let (Command::Allocate(add), Ok(Done::Allocated { allocation, sources, vacancy, .. })) =
             (command, outcome)
         else {
             return Ok(text);
         };
-        text += &format!(" {sources:?}{}", if is_vacated { ", vacated" } else { "" });
+        let known = match vacancy {
+            Vacancy::Vacated => ", vacated",
+            Vacancy::Unknown => "",
+            Vacancy::InDoubt => ", in doubt",
+        };
+        text += &format!(" {sources:?}{known}");
         let [.., high, low] = parse::<u32>(&words.text_or("mac", "1"))?.to_be_bytes();
         let answering = words.text_or("answers", "");
         let mut answers = Vec::new();

@@ -96,6 +96,11 @@ impl Cache {
         cache
     }
 
+    /// Whether it is certain that these plugins have no result here.
+    pub(super) fn is_empty(&self) -> bool {
+        self.results.is_empty() && !self.skipped && self.problem.is_none()
+    }
+
     fn read_folder(&mut self, folder: &Path, listing: &Listing) -> io::Result<()> {
         // Each file with whether its sandbox runs. Damaged files of others, as a power cut leaves
         // them, do not matter.

@@ -40,6 +40,8 @@ use super::{Error, Reconciler, cluster};
 pub(super) struct Imports {
     /// Attachments whose addresses another sandbox of their pod may have.
     pub(super) kept: BTreeSet<Attachment>,
+    /// The cluster has every address that another plugin has given here.
+    pub(super) is_done: bool,
     /// See `AgentStatus.handovers_checked`.
     pub(super) checked: Option<v1::Revision>,
     /// Why some are not confirmed, and what to do.
@@ -98,7 +100,11 @@ impl Reconciler {
         listed: &mut Listed,
         ledger: &mut Vec<Record>,
     ) -> Result<Imports, Error> {
-        let Some(listing) = listing else { return Ok(Imports::default()) };
+        let Some(listing) = listing else {
+            let cache =
+                Cache::read(&self.settings.cache_dirs, &Listing::default(), Plugins::Others);
+            return Ok(Imports { is_done: cache.is_empty(), ..Imports::default() });
+        };
         let has_handovers = !listed.handovers.is_empty();
         let has_imports = has_handovers || listed.allocations.iter().any(is_foreign);
         let mut cache = Cache::read(&self.settings.cache_dirs, listing, Plugins::Others);
@@ -123,7 +129,7 @@ impl Reconciler {
         let mut left = plan(here, &listed.allocations, &served, &containers);
         let Some(stamp) = stamp else {
             let problem = problem.or_else(|| self.uncached(listed, &containers));
-            return Ok(Imports { kept: left.kept, checked: None, problem });
+            return Ok(Imports { kept: left.kept, problem, ..Imports::default() });
         };
         // The runtime's listing is newer than this revision only.
         let compared = listed.header.revision.filter(|_| has_handovers && listed.is_complete);
@@ -162,7 +168,7 @@ impl Reconciler {
             unconfirmed.is_empty() && problem.is_none() && !is_blind && listed.is_complete;
         self.unconfirmed = unconfirmed;
         let checked = compared.filter(|_| is_done);
-        Ok(Imports { kept: left.kept, checked, problem: problem.or(uncached) })
+        Ok(Imports { kept: left.kept, is_done, checked, problem: problem.or(uncached) })
     }
 
     async fn containers(
@@ -214,8 +220,7 @@ impl Reconciler {
         let listing = listing.unwrap_or_default();
         let cache = Cache::read(&self.settings.cache_dirs, &listing, Plugins::Whereabouts);
         // Without a listing, nothing proves that a cached result is that of a dead container.
-        let is_complete =
-            cache.problem.is_none() && (is_listed || (cache.results.is_empty() && !cache.skipped));
+        let is_complete = cache.problem.is_none() && (is_listed || cache.is_empty());
         if cache.results.is_empty() {
             return (Vec::new(), is_complete);
         }
