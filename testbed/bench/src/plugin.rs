@@ -11,19 +11,20 @@ use quorate_testbed::cluster::Cluster;
 use quorate_testbed::latency::{Summary, ms, summary};
 use quorate_testbed::plugin::{Call, Outcome, Plugin};
 use quorate_testbed::program::check_interrupted;
-use quorate_testbed::worker::Namespace;
 use serde::Serialize;
 use serde_json::json;
 
+use self::macvlan::Macvlan;
 use self::ways::Ways;
 use crate::builds::Build;
 use crate::cgroup::{Cgroup, Limits};
 use crate::goal::{Goal, Limit, verdicts};
-use crate::host_local::{HostLocal, NETWORK, RANGE, install};
+use crate::host_local::{HostLocal, NETWORK, RANGE};
 use crate::usage::time_of_children;
 use crate::zones::Setting;
 use crate::{Count, burst};
 
+mod macvlan;
 mod ways;
 
 /// The number of calls at a time while the pool is filled.
@@ -82,8 +83,8 @@ pub(crate) struct Report {
     pub(crate) levels: Vec<Level>,
     /// An ADD and a pod with eight interfaces: through the agent, without it, and with the build in `--before`.
     ways: Ways,
-    /// What `probe` adds to the median of an ADD.
-    pub(crate) probe_ms: f64,
+    /// ADDs through the real `macvlan`; `None` if that is not installed.
+    macvlan: Option<Macvlan>,
     /// The peak memory of an ADD; `None` if GNU time is not installed.
     pub(crate) peak_rss_kib: Option<u64>,
     /// The processor time of an ADD, including the start of the process.
@@ -121,7 +122,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
     let before = plan.before.as_deref().map(|it| Build::before(it, plan.setting)).transpose()?;
     let ways = Box::pin(ways::compare(&build, before.as_ref(), !plan.insecure, plan.calls)).await?;
     let cluster = build.cluster(!plan.insecure).await?;
-    let (binary, workers) = (cluster.binaries().plugin(), ways::at_each_replica(&cluster).await?);
+    let workers = ways::at_each_replica(&cluster).await?;
     let plugins = workers.iter().map(|it| ways::plugin_of(&it.node)).collect::<Result<Vec<_>>>()?;
     let (node, ours) = (&workers[0].node, &plugins[0]);
     // It calls no other machine.
@@ -142,7 +143,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         levels: Vec::new(),
         goals: ways.goals(plan.setting),
         ways,
-        probe_ms: 0.0,
+        macvlan: None,
         peak_rss_kib: None,
         cpu_ms: 0.0,
         cpu_ms_host_local: None,
@@ -161,12 +162,8 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         report.levels.iter().find(|level| level.taken == 100).and_then(|level| level.p50_ratio);
     let name = "an ADD with 100 taken, p50 as a multiple of host-local's";
     report.goals.extend(ratio.map(|ratio| Goal::new(name, ratio, Limit::AtMost(0.65))));
-    report.probe_ms = cost_of_probe(&cluster, &binary)?;
-    report.goals.push(Goal::new(
-        "what a probe adds to an ADD, ms",
-        report.probe_ms,
-        Limit::AtMost(150.0),
-    ));
+    report.macvlan = macvlan::measure(&cluster, node, plan.calls)?;
+    report.goals.extend(report.macvlan.iter().flat_map(Macvlan::goals));
     report.cpu_ms = cpu_of(plan.calls, ours)?;
     if let Some(fresh) = HostLocal::find(node.folder())? {
         fresh.fill(0, plan.taken.first().copied().unwrap_or_default())?;
@@ -209,31 +206,6 @@ fn measure(calls: usize, taken: usize, ours: &[Plugin], peer: Option<&HostLocal>
     let ratio = |of: fn(&Summary) -> f64| peer.map(|_| of(&quorate) / of(&host_local));
     let (p50_ratio, p99_ratio) = (ratio(|s| s.p50_ms), ratio(|s| s.p99_ms));
     Ok(Level { taken, quorate, host_local, p50_ratio, p99_ratio })
-}
-
-/// The pod's interface is down, and nothing answers. Under `macvlan`, an ADD without a probe sends no announcement.
-fn cost_of_probe(cluster: &Cluster, binary: &Path) -> Result<f64> {
-    let (node, pod) = (cluster.node("probing")?, Namespace::create()?);
-    pod.ip("link add bridge up type bridge")?;
-    pod.ip("link add port up master bridge type veth peer name eth0")?;
-    let (binary, netns) = (install(binary, node.folder())?, &pod.path());
-    let median = |probe: bool| {
-        let plugin = node.plugin_under(
-            "macvlan",
-            binary.clone(),
-            NETWORK,
-            json!({"range": RANGE, "probe": probe}),
-        )?;
-        let mut outcomes = Vec::new();
-        for container in (0..TURN).map(|call| format!("probe-{probe}-{call}")) {
-            let add = plugin.run(Call { netns, ..Call::new("ADD", &container) })?;
-            ensure!(!add.stderr.contains("PROBE_SKIPPED"), "{}", add.stderr);
-            outcomes.push(add);
-            plugin.delete(&container)?;
-        }
-        anyhow::Ok(timed(&outcomes)?.p50_ms)
-    };
-    Ok(median(true)? - median(false)?)
 }
 
 fn add_and_delete(plugin: &Plugin, container: &str) -> Result<Outcome> {
@@ -349,6 +321,7 @@ impl Report {
             text += &row([&name, &cells[0], &cells[1], &cells[2], &cells[3], &p50, &p99]);
         }
         text += &self.ways.table();
+        text.extend(self.macvlan.as_ref().map(Macvlan::table));
         let peer = self.cpu_ms_host_local.map_or("-".to_owned(), ms);
         text += &format!("processor time an ADD: {} ms, host-local {peer} ms\n", ms(self.cpu_ms));
         text += &match self.peak_rss_kib {

@@ -1,0 +1,128 @@
+//! ADDs through the real `macvlan`, with default settings: the first use of an address, which probes, a later use, and host-local.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use quorate_testbed::cluster::Cluster;
+use quorate_testbed::latency::{Summary, ms, summary};
+use quorate_testbed::plugin::{Call, Node, Plugin};
+use quorate_testbed::program::check_interrupted;
+use quorate_testbed::worker::Namespace;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::goal::{Goal, Limit};
+use crate::host_local::{HOST_LOCAL, install};
+use crate::usage::time_of_children;
+
+const MACVLAN: &str = "/usr/lib/cni/macvlan";
+const RANGE: &str = "10.21.0.0/16";
+
+/// The results.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Macvlan {
+    first_use: Row,
+    later_use: Row,
+    host_local: Row,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct Row {
+    add: Summary,
+    /// Of `macvlan` and the IPAM plugin together.
+    cpu_ms: f64,
+}
+
+/// Measures so many ADDs of each kind, in turns. `None` if the plugins are not installed.
+pub(super) fn measure(cluster: &Cluster, node: &Node, calls: usize) -> Result<Option<Macvlan>> {
+    if !Path::new(MACVLAN).is_file() {
+        return Ok(None);
+    }
+    // The next pod then gets the address of the last one.
+    cluster.ctl_line(&format!("pool create wire --cidr {RANGE} --cool-down 0s"))?;
+    let (host, pod) = (Namespace::create()?, Namespace::create()?);
+    host.ip("link add switch up type veth peer name card")?;
+    host.ip("link set card up")?;
+    install(HOST_LOCAL.as_ref(), node.folder())?;
+    let macvlan = install(MACVLAN.as_ref(), node.folder())?;
+    let network = |name: &str, ipam: Value| {
+        let config = json!({"cniVersion": "1.0.0", "name": name, "type": "macvlan", "master": "card", "ipam": ipam});
+        Plugin::new(macvlan.clone(), node.folder().join(format!("{name}.json")), &config)
+    };
+    let ours = network(
+        "wire",
+        json!({"type": "quorate", "nodeFile": node.node_file(), "pools": ["wire"]}),
+    )?;
+    let peer = network(
+        "peer",
+        json!({"type": "host-local", "dataDir": node.folder().join("peer"), "subnet": RANGE}),
+    )?;
+    let start_pod = |plugin: &Plugin, container: &str, args: &str| {
+        check_interrupted()?;
+        let run = |command| {
+            let mut enter = Command::new("nsenter");
+            enter.arg(format!("--net={}", host.path()));
+            let outcome = plugin.run_under(
+                enter,
+                Call { args, netns: &pod.path(), ..Call::new(command, container) },
+            )?;
+            ensure!(!outcome.stderr.contains("PROBE_SKIPPED"), "{}", outcome.stderr);
+            outcome.succeeded().map(|()| outcome.elapsed)
+        };
+        let before = time_of_children()?;
+        let times = (run("ADD")?, time_of_children()? - before);
+        run("DEL").map(|_| times)
+    };
+    let (mut first, mut later, mut local) = (Vec::new(), Vec::new(), Vec::new());
+    for call in 0..calls {
+        let address = format!("IgnoreUnknown=1;IP=10.21.{}.{}", call / 250, call % 250 + 1);
+        first.push(start_pod(&ours, &format!("first-{call}"), &address)?);
+        later.push(start_pod(&ours, &format!("later-{call}"), "")?);
+        local.push(start_pod(&peer, &format!("local-{call}"), "")?);
+    }
+    Ok(Some(Macvlan {
+        first_use: Row::of(&first),
+        later_use: Row::of(&later),
+        host_local: Row::of(&local),
+    }))
+}
+
+impl Row {
+    /// Each ADD has its time, and its processor time.
+    fn of(adds: &[(Duration, Duration)]) -> Row {
+        let cpu_ms = ms(adds.iter().map(|(_, cpu)| *cpu).sum()) / adds.len() as f64;
+        Row { add: summary(adds.iter().map(|(time, _)| *time)), cpu_ms }
+    }
+}
+
+impl Macvlan {
+    pub(super) fn goals(&self) -> [Goal; 2] {
+        let Macvlan { first_use, later_use, .. } = self;
+        let cpu_ms = first_use.cpu_ms - later_use.cpu_ms;
+        [
+            Goal::new(
+                "the first use of an address, p50 in ms",
+                first_use.add.p50_ms,
+                Limit::AtMost(130.0),
+            ),
+            Goal::new("the processor time of its probe, ms", cpu_ms, Limit::AtMost(2.0)),
+        ]
+    }
+
+    pub(super) fn table(&self) -> String {
+        let mut text = format!(
+            "{:<24}{:>12}{:>9}{:>16}\n",
+            "through macvlan", "an ADD, p50", "p99", "processor time"
+        );
+        for (name, Row { add, cpu_ms }) in [
+            ("an address's first use", &self.first_use),
+            ("a later use", &self.later_use),
+            ("host-local", &self.host_local),
+        ] {
+            text += &format!("{name:<24}{:>12.2}{:>9.2}{cpu_ms:>16.2}\n", add.p50_ms, add.p99_ms);
+        }
+        text + "\n"
+    }
+}
