@@ -156,13 +156,14 @@ async fn a_changed_space_is_refused_until_the_older_pods_are_gone() -> Result<()
     let cluster = Cluster::single().await?;
     let mut a = Node::start(&cluster, "a").await?;
     a.run("web").await?;
+    let netns = &a.namespaces.last().context("web")?.path();
     let changed = json!({"range": RANGE, "network_name": "vlan7"});
     let refusal = a.refusal("new", changed.clone())?;
     assert!(
         refusal.contains("IN_DOUBT") && refusal.contains("10.20.0.1 in space default"),
         "{refusal}"
     );
-    a.worker.plugin.run(Call { ifname: "net1", ..Call::new("DEL", "web") })?.succeeded()?;
+    a.worker.plugin.run(Call { netns, ifname: "net1", ..Call::new("DEL", "web") })?.succeeded()?;
     assert_eq!(a.add("new", changed)?.addresses()?, ["10.20.0.1"]);
     Ok(())
 }
@@ -216,5 +217,7 @@ async fn another_node_brings_back_a_retirement_that_the_backup_lacks() -> Result
         file["machineId"].as_str().unwrap_or_default()
     );
     until("the machine to be accepted", PATIENCE, async || cluster.ctl_line(&accept)).await?;
+    // This saves the wait for the agent's next report.
+    old.worker.restart(&cluster, &cluster.endpoints()).await?;
     until("the end of the recovery", PATIENCE, async || cluster.ctl_line(&finish)).await.map(drop)
 }

@@ -117,19 +117,23 @@ async fn the_report_of_a_retired_or_replaced_machine_does_not_count_for_its_succ
         let own = new.enrol(&cluster.ctl_line("node invite local/a")?).await?;
         is_marked_retired(&old, true).await?;
 
-        let pinned = old.pinned()?;
         if !is_enrolled {
             // The operator first restores a backup that has the retirement.
             restore_while_retired(&mut cluster, &old).await?;
         }
+        let pinned = old.pinned()?;
         cluster.restore_backup(&backup)?;
         until_true("the old machine to report", async || Ok(old.pinned()? != pinned)).await?;
         fs::write(cluster.folder().join("nodes"), "local/a")?;
         let finish = || cluster.ctl_line("recovery finish --yes --nodes nodes");
         refused(finish(), "not finished reporting")?;
         let report = v1::ReportRequest { node: Some(new.node.clone()), ..Default::default() };
-        new.client(&own)?.report(report, PATIENCE).await?;
-        finish()?;
+        // Like an agent, it repeats its report: one that comes before the retirement is back does not count.
+        until("the end of the recovery", PATIENCE, async || {
+            new.client(&own)?.report(report.clone(), PATIENCE).await?;
+            finish()
+        })
+        .await?;
     }
     Ok(())
 }
