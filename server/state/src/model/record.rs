@@ -122,7 +122,7 @@ pub struct Pool {
     /// Wall clock at which an agent last found that another plugin had given one of its addresses
     /// outside a handover; 0 if none has since the last handover. For people only.
     pub foreign_wall_ms: u64,
-    /// The parts of it that ADDs have asked for. For people only.
+    /// The parts of it that ADDs have asked for.
     pub ranges: Vec<AskedRange>,
     /// Where the search for a free address or subnet begins while a node is unreported. Each range in the pool has its own.
     pub upper_halves: Vec<IpAddr>,
@@ -130,8 +130,8 @@ pub struct Pool {
     pub stands_for: Option<String>,
     /// Its group keeps the old order, because the raise of its data would have changed that.
     pub keeps_old_order: bool,
-    /// The first ADD since it has had this network. Until then, another plugin may have assigned its addresses. A parent has
-    /// this for its subnets.
+    /// The first ADD since it has had these addresses and ranges. Until then, another plugin may have assigned them. A parent
+    /// has this for its subnets.
     pub first_add: Option<Revision>,
 }
 

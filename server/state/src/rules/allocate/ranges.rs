@@ -1,5 +1,6 @@
 //! Records the parts of pools that ADDs ask for, so that people see when one of them is full
-//! (docs/develop/semantics.md#ranges-that-pods-ask-for). No decision reads them.
+//! (docs/develop/semantics.md#ranges-that-pods-ask-for). No choice of an address reads them. A change of them puts the pool
+//! in doubt, since the network may have used another plugin until now.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -79,7 +80,8 @@ impl Apply<'_> {
             }
         }
         if ranges != *old {
-            let pool = Pool { ranges, ..Pool::clone(&entry.pool) };
+            let first_add = entry.pool.first_add.and(Some(self.at.revision));
+            let pool = Pool { ranges, first_add, ..Pool::clone(&entry.pool) };
             self.write(Write::Pool(key.clone(), Some(Arc::new(pool))));
         }
     }

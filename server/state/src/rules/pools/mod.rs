@@ -148,7 +148,15 @@ impl Apply<'_> {
         let keeps_old_order = self.settle_order(&key, &spec.placement);
         let old = self.state.pool(&key).cloned();
         let same_network = old.as_ref().filter(|old| old.spec.cidr == spec.cidr);
-        let first_add = same_network.and_then(|old| old.first_add);
+        let has_same_bounds = |old: &&Arc<Pool>| {
+            let PoolSpec { first, last, exclude, .. } = &old.spec;
+            (*first, *last, exclude) == (spec.first, spec.last, &spec.exclude)
+        };
+        // Another plugin may have assigned the addresses that are new in the pool. Pods that wait for a check go on waiting.
+        let first_add = match same_network.filter(has_same_bounds) {
+            Some(old) => old.first_add,
+            None => self.state.unchecked_pool(&key).and(Some(updated)),
+        };
         if same_network.is_none() {
             self.note_widened();
         }
