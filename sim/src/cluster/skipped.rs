@@ -344,6 +344,7 @@ impl SkippedNode {
             rival.end().await;
         }
         world::until(PAUSE, || self.rival.files().spool().is_empty()).await;
+        self.cluster.accept_risks(|_| true).await?;
         self.add_all().await?;
         self.rival.kill_agent();
         self.pods.iter().find(|pod| pod.address.is_none()).map_or(Ok(()), |pod| {
@@ -383,7 +384,7 @@ impl Pod {
         (attachment, v1::Pod { namespace: SILENT.into(), uid: name.clone(), name, identity: None })
     }
 
-    /// Repeats an ADD until it succeeds, or is refused for a recovery or a conflict.
+    /// Repeats an ADD until it succeeds, or is refused for a recovery, a conflict or a doubt.
     async fn add(&mut self, cluster: &Cluster, requested: Option<IpAddr>) -> Result<(), GaveUp> {
         let (attachment, pod) = self.sandbox();
         self.node.start_sandbox(&attachment.container, &pod);
@@ -396,6 +397,10 @@ impl Pod {
                 // No other pod has the address of one that has run all the time.
                 Err("ADDRESS_TAKEN") if self.is_back && self.address.is_none() => {
                     cluster.record_step(DISPUTED)
+                }
+                // The target of a migration never probes.
+                Err(IN_DOUBT) if self.is_back && matches!(self.returns, Return::NextLauncher) => {
+                    cluster.record_step(DOUBTED)
                 }
                 Err(ADDRESS_IN_USE) => {
                     cluster.record(RunEvent::AssignedInUse { pod: self.name.clone() });
