@@ -140,8 +140,8 @@ impl View for Recovery {
             return format!(
                 "{over}\n\nThese nodes were skipped, and may use addresses that the cluster does not know: {}. Start their \
                  agents, or run `quoratectl node retire` for those that are dead. Until then, pods get only a part of each \
-                 pool, and only after a probe, unless you accept the risk of a duplicate with `quoratectl recovery skip-node \
-                 --force`.{}",
+                 pool, and only after a probe, unless you have accepted the risk of a duplicate with `quoratectl recovery \
+                 skip-node --force`.{}",
                 skipped.join(", "),
                 self.about_retired()
             );
