@@ -35,23 +35,26 @@ impl Node {
         Ok(Node { worker, runtime, namespaces: Vec::new() })
     }
 
-    /// Lists a new sandbox, and returns the path of its namespace, which has no interface.
-    fn sandbox(&mut self, pod: &str) -> Result<String> {
-        let namespace = Namespace::create()?;
-        let path = namespace.path();
-        self.namespaces.push(namespace);
+    /// Lists a sandbox as ready.
+    fn start_sandbox(&mut self, pod: &str, netns: Namespace) {
         let (name, uid, namespace) = (pod.into(), pod.into(), "shop".into());
         let about = PodSandboxMetadata { name, uid, namespace, attempt: 0 };
-        self.runtime.add_for(Some(about), pod, path.as_ref());
-        Ok(path)
+        self.runtime.add_for(Some(about), pod, netns.path().as_ref());
+        self.namespaces.push(netns);
     }
 
+    /// An ADD in a new namespace without an interface. As with a real runtime, the sandbox is ready only after a success.
     fn add(&mut self, pod: &str, ipam: Value) -> Result<Outcome> {
-        let netns = &self.sandbox(pod)?;
+        let namespace = Namespace::create()?;
+        let netns = &namespace.path();
         let args = &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={pod};K8S_POD_UID={pod}");
         let node = &self.worker.node;
         let plugin = node.plugin_with(node.folder().join("bin/quorate"), "blue", ipam)?;
-        plugin.run(Call { args, netns, ifname: "net1", ..Call::new("ADD", pod) })
+        let outcome = plugin.run(Call { args, netns, ifname: "net1", ..Call::new("ADD", pod) })?;
+        if outcome.succeeded().is_ok() {
+            self.start_sandbox(pod, namespace);
+        }
+        Ok(outcome)
     }
 
     /// The address of a new pod, whose ADD is retried as by the kubelet.
@@ -80,7 +83,7 @@ async fn a_changed_type_gives_no_address_of_the_earlier_plugin() -> Result<()> {
     let cached = json!({"kind": "cniCacheV1", "containerId": "old", "ifName": "net1", "networkName": "blue",
         "config": BASE64_STANDARD.encode(config.to_string()), "result": {"ips": [{"address": "10.20.0.1/24"}]}});
     fs::write(a.worker.node.folder().join("results/blue-old-net1"), cached.to_string())?;
-    a.sandbox("old")?;
+    a.start_sandbox("old", Namespace::create()?);
     assert_eq!(b.run("new").await?, "10.20.0.2");
     let listed = cluster.ctl_line("address list")?;
     assert!(listed.contains("shop/old") && listed.matches("10.20.0.1").count() == 1, "{listed}");
