@@ -96,6 +96,12 @@ impl Cluster {
         names.filter(|_| is_restored && self.plan().skips_running_node).map(node_to_wire).collect()
     }
 
+    /// Whether addresses are in doubt because of an unreported node. Other doubts end by themselves.
+    fn doubts_a_node(&self) -> bool {
+        let leader = self.leader().and_then(|seat| self.replica(seat));
+        leader.is_some_and(|it| it.machine.read(|state| state.doubted_node().is_some()))
+    }
+
     /// Skips the unreported nodes again, by force. The scenario of the silent node does that at its own time.
     pub(super) async fn accept_risks_of_others(&self) -> Result<(), GaveUp> {
         self.accept_risks(|name| name != SILENT).await
@@ -390,6 +396,7 @@ impl Pod {
         self.node.start_sandbox(&attachment.container, &pod);
         let config = json!({"ipam": {"space": SILENT, "pools": [SILENT], "liveMigration": true}});
         let call = CniCall { config, pod, requested, ..CniCall::default() };
+        let is_target = self.is_back && matches!(self.returns, Return::NextLauncher);
         let attempt = async |_wire| {
             match self.node.add(&attachment, call.clone()).await {
                 Ok(mut addresses) => return Ok(addresses.pop_first()),
@@ -399,7 +406,7 @@ impl Pod {
                     cluster.record_step(DISPUTED)
                 }
                 // The target of a migration never probes.
-                Err(IN_DOUBT) if self.is_back && matches!(self.returns, Return::NextLauncher) => {
+                Err(IN_DOUBT) if is_target && cluster.doubts_a_node() => {
                     cluster.record_step(DOUBTED)
                 }
                 Err(ADDRESS_IN_USE) => {
