@@ -72,7 +72,10 @@ pub(crate) fn other_than(dir: &StateDir, new: &Record) -> Option<(Record, String
 
 /// Whether another sandbox of the same pod has one of its addresses, in a network namespace that exists.
 pub(crate) fn is_used_by_same_pod(dir: &StateDir, new: &Record) -> bool {
-    find(dir, new, |other| !new.pod_uid.is_empty() && other.pod_uid == new.pod_uid).is_some()
+    // The agent may have written the record of `new` itself, while its ADD runs in a sandbox that is ready.
+    let is_other_sandbox =
+        |other: &Record| other.pod_uid == new.pod_uid && other.attachment != new.attachment;
+    !new.pod_uid.is_empty() && find(dir, new, is_other_sandbox).is_some()
 }
 
 fn find(
@@ -114,6 +117,17 @@ mod tests {
         let (space, pool, gateway) = Default::default();
         record.addresses = vec![Held { cidr: cidr.into(), space, pool, gateway }];
         record
+    }
+
+    #[test]
+    fn the_record_of_an_attachment_is_no_older_sandbox_of_its_pod() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = StateDir::new(folder.path());
+        let [own, next] = ["own", "next"]
+            .map(|container| Record { pod_uid: "web".into(), ..record(container, "10.0.0.1/24") });
+        ledger::write(&dir, &own).unwrap();
+        assert!(!is_used_by_same_pod(&dir, &own));
+        assert!(is_used_by_same_pod(&dir, &next));
     }
 
     #[test]
