@@ -81,7 +81,7 @@ impl Call {
         Err(doubt)
     }
 
-    /// Leaves the addresses to whoever may use them.
+    /// Aborts the ADD, since another pod may use its addresses.
     pub(super) async fn give_up(
         &self,
         session: &mut Session,
