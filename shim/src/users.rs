@@ -70,12 +70,15 @@ pub(crate) fn other_than(dir: &StateDir, new: &Record) -> Option<(Record, String
     find(dir, new, |other| !is_related(other, new))
 }
 
-/// Whether another sandbox of the same pod has one of its addresses, in a network namespace that exists.
-pub(crate) fn is_used_by_same_pod(dir: &StateDir, new: &Record) -> bool {
+/// The record of another sandbox of the same pod that has one of its addresses, in a network namespace that exists.
+pub(crate) fn of_same_pod(dir: &StateDir, new: &Record) -> Option<Record> {
     // The agent may have written the record of `new` itself, while its ADD runs in a sandbox that is ready.
-    let is_other_sandbox =
-        |other: &Record| other.pod_uid == new.pod_uid && other.attachment != new.attachment;
-    !new.pod_uid.is_empty() && find(dir, new, is_other_sandbox).is_some()
+    let is_other_sandbox = |other: &Record| {
+        !new.pod_uid.is_empty()
+            && other.pod_uid == new.pod_uid
+            && other.attachment != new.attachment
+    };
+    find(dir, new, is_other_sandbox).map(|(other, _address)| other)
 }
 
 fn find(
@@ -126,8 +129,8 @@ mod tests {
         let [own, next] = ["own", "next"]
             .map(|container| Record { pod_uid: "web".into(), ..record(container, "10.0.0.1/24") });
         ledger::write(&dir, &own).unwrap();
-        assert!(!is_used_by_same_pod(&dir, &own));
-        assert!(is_used_by_same_pod(&dir, &next));
+        assert_eq!(of_same_pod(&dir, &own), None);
+        assert_eq!(of_same_pod(&dir, &next), Some(own));
     }
 
     #[test]

@@ -68,6 +68,10 @@ pub struct Record {
     /// Whether the ADD knew that no other device had the addresses: its probe had no answer, or they were vacated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_alone: bool,
+    /// Whether the agent has written it from the cluster's list. Its ADD may then never have printed the addresses: it can
+    /// run, or have failed, in a sandbox that is ready.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restored: bool,
 }
 
 impl Record {
@@ -87,6 +91,7 @@ impl Record {
             is_first: false,
             is_renamed: false,
             was_alone: false,
+            is_restored: false,
             kept: allocation.kept.into_iter().map(kept).collect(),
             attachment: allocation.attachment.unwrap_or_default().into(),
             addresses: allocation.addresses.iter().map(Into::into).collect(),

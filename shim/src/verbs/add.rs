@@ -1,46 +1,50 @@
 //! ADD: gets addresses that a majority has committed, records them on the node, then prints them.
+//!
+//! In the order of an ADD:
+//! - [`request`]: asks the cluster.
+//! - [`checks`], [`doubt`], [`wire`]: whether the addresses are really free, by the ledger, the cluster and a probe.
+//! - [`record`]: what is printed, and its record in the ledger.
+//! - [`undo`]: gives the addresses back if any of that fails.
 
 mod checks;
 mod doubt;
+mod record;
+mod request;
+mod undo;
 mod wire;
 
-use std::fs::File;
 use std::io;
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use quorate_bugs::planted;
-use quorate_client::{CallError, Effect, Reason};
+use quorate_client::CallError;
 use quorate_netconf::cni::args::Args;
 use quorate_netconf::cni::{Code, Failure, Version};
+use quorate_netconf::config::Addressing;
 use quorate_netconf::config::remark::Level;
 use quorate_netconf::config::settings::ADD_BUDGET;
-use quorate_netconf::config::{Addressing, requested};
-use quorate_netconf::routes;
 use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::{resource_claim, v1};
 use serde_json::Value;
 
+use self::record::Printed;
 use self::wire::{Known, Others};
+use super::Invocation;
 use super::add_result::result_of;
 use super::call_summary::CallSummary;
-use super::{Invocation, repeated, tables};
 use crate::attachment::Attachment;
 use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
-use crate::ledger::{self, End, Record};
-use crate::machine::{self, Changed, epoch, rewind};
-use crate::session::{self, EpochPolicy, Reached, Session, StampedError};
-use crate::spool::{self, Entry, PendingCall};
-use crate::{breaker, clusters, failure, host, imported, kernel, log};
+use crate::ledger::{self, Record};
+use crate::machine::{self, Changed, rewind};
+use crate::session::{Session, StampedError};
+use crate::{breaker, clusters, failure, imported, kernel, log};
 
 /// How many spooled calls an ADD delivers: few enough not to delay a pod's start.
 const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) };
 /// Most epochs that one ADD begins. More than one is needed if another run raises the epoch at the same time.
 const MAX_EPOCHS: u32 = 2;
-/// Most older sandboxes that one ADD names. More than one is needed if a late ADD of another one comes in between.
-const MAX_REPLACED_SANDBOXES: u32 = 3;
 
 pub(super) async fn run(
     invocation: &mut Invocation,
@@ -109,23 +113,6 @@ pub(super) async fn run(
     outcome
 }
 
-/// The creation of the ledger record's file.
-enum Beginning {
-    InThread(JoinHandle<io::Result<Option<Begun>>>),
-    /// Without a file, the record is written in one step.
-    Done(io::Result<Option<Begun>>),
-}
-
-impl Beginning {
-    fn join(self) -> io::Result<Option<Begun>> {
-        let panicked = |_panic| Err(io::Error::other("the thread that created it panicked"));
-        match self {
-            Beginning::InThread(thread) => thread.join().unwrap_or_else(panicked),
-            Beginning::Done(begun) => begun,
-        }
-    }
-}
-
 /// What one ADD needs to call the cluster.
 struct Call {
     attachment: Attachment,
@@ -140,18 +127,6 @@ struct Call {
     pools: String,
     /// Only for a claim: the requested addresses, which its driver sets in any case.
     set_by_driver: Option<String>,
-}
-
-/// What the ledger keeps beside the cluster's answer: see [`repeated`].
-#[derive(Default)]
-struct Printed {
-    result: Option<Value>,
-    /// The routers of that result, if it is from an earlier ADD.
-    routers: Vec<String>,
-    /// See [`Record::is_first`].
-    is_first: bool,
-    /// See [`Record::was_alone`].
-    was_alone: bool,
 }
 
 /// How one attempt to get addresses has ended, unless the ADD fails.
@@ -181,7 +156,7 @@ impl Call {
             deliver::for_attachment(session, &self.attachment, DELIVERY).await;
         }
         self.check_rename(session).await?;
-        let request = request(session, &self.attachment, &self.addressing, args, netns);
+        let request = self.request(session, args, netns);
         // The time limit ends this, since each attempt waits for a probe or for the cluster.
         loop {
             match self.attempt(session, &request, summary).await? {
@@ -259,13 +234,13 @@ impl Call {
             self.undo(session, &[]).await;
             return Err(failure);
         }
-        // Without a record the plugin has not printed these addresses, even if an earlier run has got them.
         let known = Known {
             sources: response.sources,
             is_vacated: response.vacated,
             doubt: response.doubt,
         };
-        let was_alone = match &earlier {
+        // Only the plugin's own record shows that it has printed these addresses, even if an earlier run has got them.
+        let was_alone = match earlier.as_ref().filter(|it| !it.is_restored) {
             Some(earlier) => earlier.was_alone,
             None => match self.find_others(session, &allocation, known, summary).await {
                 Ok(Others::Devices(answers)) => {
@@ -335,297 +310,5 @@ impl Call {
             tracing::warn!("{warning}");
             summary.degraded_reason = "CONFIG_WARNING";
         }
-    }
-}
-
-fn request(
-    session: &Session,
-    attachment: &Attachment,
-    addressing: &Addressing,
-    args: Args,
-    netns: v1::Netns,
-) -> v1::AllocateRequest {
-    v1::AllocateRequest {
-        attachment: Some(attachment.to_wire()),
-        netns: Some(netns),
-        boot_id: session.boot_id.clone(),
-        machine_id: session.node.machine_id.clone(),
-        replaces: Some(String::new()),
-        is_in_ledger: session.dir.ledger().join(attachment.file_name()).exists(),
-        ..addressing.request(args)
-    }
-}
-
-impl Call {
-    /// Sends the ADD. If an older sandbox of the pod has the addresses, sends it again with that sandbox's id: this
-    /// shows the cluster that the ADD is not a late one from before the node was restored from a snapshot.
-    async fn allocate(
-        &self,
-        session: &mut Session,
-        request: &v1::AllocateRequest,
-    ) -> Result<v1::AllocateResponse, StampedError> {
-        let mut answer = self.send(session, request).await;
-        // Another claim of the pod is not an older sandbox: it goes on using its addresses.
-        if self.is_claim() {
-            return answer;
-        }
-        for _replaced in 0..MAX_REPLACED_SANDBOXES {
-            let Err(StampedError::Call(refusal)) = &answer else { break };
-            let Some(older) = refusal.metadata.get("replaces").cloned() else { break };
-            let is_unknown = refusal.effect == Effect::Unknown;
-            let request = v1::AllocateRequest { replaces: Some(older), ..request.clone() };
-            answer = self.send(session, &request).await;
-            if let (true, Err(StampedError::Call(error))) = (is_unknown, &mut answer) {
-                error.effect = Effect::Unknown;
-            }
-        }
-        answer
-    }
-
-    async fn send(
-        &self,
-        session: &mut Session,
-        request: &v1::AllocateRequest,
-    ) -> Result<v1::AllocateResponse, StampedError> {
-        session
-            .stamped(EpochPolicy::Required, self.deadline, async |client, stamp, left| {
-                let request = v1::AllocateRequest { stamp: Some(stamp), ..request.clone() };
-                client.allocate(request, left).await
-            })
-            .await
-    }
-
-    /// Turns a failed request into a CNI error. If the request may have taken effect, its abort is spooled first, so
-    /// that the address is released later.
-    fn judge(
-        &self,
-        session: &mut Session,
-        answer: Result<v1::AllocateResponse, StampedError>,
-    ) -> Result<v1::AllocateResponse, Failure> {
-        match answer {
-            Ok(response) => Ok(response),
-            Err(StampedError::Epoch(error)) => Err(self.epoch_failure(&error)),
-            Err(StampedError::Call(error)) => {
-                planted!(AddressOnTimeout if error.effect != Effect::Refused => return Ok(crate::planted::guess(&self.attachment)));
-                if error.effect == Effect::Unknown {
-                    self.spool_abort(session);
-                }
-                Err(self.call_failure(session, &error))
-            }
-        }
-    }
-
-    fn call_failure(&self, session: &Session, error: &CallError) -> Failure {
-        if self.is_claim() && error.reason == Some(Reason::Superseded) {
-            let remedy = "give each claim of this device its own profile";
-            let text = "another claim of this pod has the same device and profile, and both would get one address";
-            let refusal = failure::of_node("ADDRESS_TAKEN", &self.pools, remedy, &text);
-            return Failure { code: Code::AddressTaken, ..refusal };
-        }
-        let is_cut_short = self.is_cut_short && session::reached(error) == Reached::NoMajority;
-        failure::of_add(error, &self.pools, is_cut_short.then(|| session.breaker.closes_in()))
-    }
-
-    /// The result by the present configuration. That of a claim can come with the lock of [`tables::separate`].
-    fn new_result(
-        &self,
-        session: &Session,
-        allocation: &v1::Allocation,
-    ) -> Result<(Value, Option<File>), Failure> {
-        let mut result = result_of(&self.addressing, &allocation.addresses, self.is_claim())?;
-        let Some(set_by_driver) = &self.set_by_driver else {
-            let has_bridge =
-                allocation.addresses.iter().any(|it| self.addressing.bridge_address(it).is_some());
-            for warning in routes::warnings(&result.routes, &result.ips, has_bridge) {
-                tracing::warn!("{warning}");
-            }
-            return Ok((result.to_json(self.version)?, None));
-        };
-        requested::check_for_claim(set_by_driver, &result)?;
-        let pod_uid = allocation.pod.as_ref().map_or("", |pod| &pod.uid);
-        let lock = tables::separate(&session.dir, &self.attachment, pod_uid, &mut result.routes)
-            .map_err(|error| {
-                failure::of_node(
-                    "LEDGER",
-                    &self.pools,
-                    "check the node's disk; the ADD is retried",
-                    &error,
-                )
-            })?;
-        Ok((result.to_json(self.version)?, lock))
-    }
-
-    /// What the plugin prints, and what the ledger keeps of it.
-    fn document(
-        &self,
-        new: Result<Value, Failure>,
-        earlier: Option<&Record>,
-        allocation: &v1::Allocation,
-    ) -> (Result<Value, Failure>, Printed) {
-        let is_claim = self.is_claim();
-        if let Some(earlier) = earlier
-            && let Some(result) = repeated::result(earlier, allocation, (self.version, is_claim))
-        {
-            let routers = earlier.routers.iter().cloned().collect();
-            let printed = Printed { result: Some(result.clone()), routers, ..Printed::default() };
-            return (new.map(|_| result.clone()), printed);
-        }
-        let result =
-            new.as_ref().ok().filter(|new| repeated::needs(new, allocation, is_claim)).cloned();
-        (new, Printed { result, ..Printed::default() })
-    }
-
-    fn epoch_failure(&self, error: &epoch::Error) -> Failure {
-        failure::of_node("EPOCH", &self.pools, error.remedy(), error)
-    }
-
-    /// Spools the abort of this ADD. Returns whether that succeeded.
-    fn spool_abort(&self, session: &mut Session) -> bool {
-        let stamp = match session.stamp(EpochPolicy::Required) {
-            Ok(stamp) => stamp,
-            Err(error) => {
-                tracing::error!(
-                    %error,
-                    "cannot spool the abort of this ADD; its addresses are released by the DEL"
-                );
-                return false;
-            }
-        };
-        let entry = Entry {
-            call: PendingCall::Abort,
-            attachment: self.attachment.clone(),
-            stamp,
-            boot_id: session.boot_id.clone(),
-            previous: Vec::new(),
-        };
-        match spool::put(&session.dir, &entry) {
-            Ok(_name) => session.spooled = true,
-            Err(error) => {
-                tracing::error!(
-                    %error,
-                    "cannot spool the abort of this ADD; its addresses are released by the DEL"
-                );
-            }
-        }
-        session.spooled
-    }
-
-    /// Creates the ledger record's file while the request to the cluster is in flight, because making its name
-    /// durable takes as long as writing the content.
-    fn begin(&self, session: &Session) -> Beginning {
-        let (dir, attachment) = (session.dir.clone(), self.attachment.clone());
-        let begin = move || ledger::begin(&dir, &attachment);
-        if host::simulated().is_some() {
-            return Beginning::Done(begin());
-        }
-        thread::Builder::new().spawn(begin).map_or(Beginning::Done(Ok(None)), Beginning::InThread)
-    }
-
-    /// Writes the ledger record. Without it the addresses must not be printed. Returns false if another run removed
-    /// its file meanwhile.
-    fn keep(
-        &self,
-        session: &mut Session,
-        begun: io::Result<Option<Begun>>,
-        request: &v1::AllocateRequest,
-        (allocation, incarnation): (&v1::Allocation, String),
-        Printed { result, routers, is_first, was_alone }: Printed,
-    ) -> Result<bool, Failure> {
-        let stamp =
-            session.stamp(EpochPolicy::Required).map_err(|error| self.epoch_failure(&error))?;
-        // The network reaches the node's own cluster by other endpoints, and the agent reports only the main ledger.
-        let is_of_node = session.dir.is_of_another_cluster()
-            && !incarnation.is_empty()
-            && incarnation == session.node.incarnation;
-        let as_requested = v1::Allocation {
-            attachment: Some(self.attachment.to_wire()),
-            pod: request.pod.clone(),
-            netns: request.netns.clone(),
-            boot_id: request.boot_id.clone(),
-            machine_id: request.machine_id.clone(),
-            ..allocation.clone()
-        };
-        let record =
-            Record { result, is_first, was_alone, ..Record::of(as_requested, stamp, incarnation) };
-        let bridges =
-            allocation.addresses.iter().filter_map(|it| self.addressing.bridge_address(it));
-        let bridges = Vec::from_iter(bridges.map(|bridge| bridge.to_string()));
-        let record =
-            record.with_routers(&request.routers).with_routers(&routers).with_routers(&bridges);
-        let (dir, begun) = if is_of_node {
-            (session.dir.of_node(), begun.map(|_elsewhere| None))
-        } else {
-            (session.dir.clone(), begun)
-        };
-        begun.and_then(|begun| ledger::finish(&dir, begun, &record)).map_err(|error| {
-            let (remedy, path) = match error.kind() {
-                io::ErrorKind::WouldBlock => (
-                    "check the node for a slow disk or a frozen plugin; the ADD is retried",
-                    dir.ledger().join(record.attachment.file_name()),
-                ),
-                _ => ("make the state folder writable; the ADD is retried", dir.ledger()),
-            };
-            let error = format!("{}: {error}", path.display());
-            failure::of_node("LEDGER", &self.pools, remedy, &error)
-        })
-    }
-
-    /// After a DEL has met this ADD, only the cluster knows which came last. If the attachment has ended, this removes
-    /// the record again and returns true. Without an answer the record stays for the agent.
-    async fn forget_if_ended(&self, session: &mut Session) -> bool {
-        let held = session.held(&self.attachment, self.deadline).await;
-        let has_ended = matches!(held, Ok(None));
-        if has_ended {
-            self.forget(session);
-        }
-        has_ended
-    }
-
-    /// Removes the record, unless a later ADD has replaced it.
-    fn forget(&self, session: &mut Session) {
-        if let Ok(stamp) = session.stamp(EpochPolicy::Required) {
-            let (attachment, boot_id) = (&self.attachment, &session.boot_id);
-            session.forget(&End { attachment, stamp, boot_id, released: &[] });
-        }
-    }
-
-    /// Releases the addresses that this ADD has assigned and cannot use. Returns those of `answers` that the cluster keeps
-    /// back, if it has answered.
-    async fn undo(
-        &self,
-        session: &mut Session,
-        answers: &[v1::ProbeAnswer],
-    ) -> Option<Vec<String>> {
-        if self.is_claim() {
-            // See `Record::must_go_before_release`.
-            self.forget(session);
-        }
-        let wire = self.attachment.to_wire();
-        let boot_id = session.boot_id.clone();
-        let answer = session
-            .stamped(EpochPolicy::Required, self.deadline, async |client, stamp, left| {
-                let request = v1::AbortRequest {
-                    caller: None,
-                    attachment: Some(wire.clone()),
-                    stamp: Some(stamp),
-                    spooled: false,
-                    boot_id: boot_id.clone(),
-                    answers: answers.to_vec(),
-                };
-                client.abort(request, left).await
-            })
-            .await;
-        let forget = match &answer {
-            Ok(response) => !response.released.is_empty(),
-            Err(error) => {
-                tracing::warn!(%error, "cannot deliver the abort of this ADD; spooling it");
-                // The spooled abort replaces the ledger record.
-                self.spool_abort(session)
-            }
-        };
-        if forget {
-            self.forget(session);
-        }
-        answer.ok().map(|response| response.kept_back)
     }
 }

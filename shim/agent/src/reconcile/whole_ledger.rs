@@ -64,7 +64,8 @@ pub(super) fn restore_lost(
     };
     let record = |allocation: &v1::Allocation| {
         let v1::Stamp { epoch, boot_ns } = allocation.latest.unwrap_or_default();
-        Record::of(allocation.clone(), Stamp { epoch, boot_ns }, session.node.incarnation.clone())
+        let (stamp, incarnation) = (Stamp { epoch, boot_ns }, session.node.incarnation.clone());
+        Record { is_restored: true, ..Record::of(allocation.clone(), stamp, incarnation) }
     };
     let lost = listed.iter().copied().filter(is_of_this_boot).map(record);
     let lost = lost.filter(|it| !known.contains(&it.attachment.file_name()) && is_in_use(it));

@@ -30,9 +30,10 @@ impl Call {
     ) -> Result<Others, v1::Doubt> {
         planted!(IgnoresDoubt => known.doubt = None);
         // No unknown pod has an address that an older sandbox of this pod still uses.
-        known
-            .doubt
-            .take_if(|_| users::is_used_by_same_pod(&session.dir, &checks::record_of(allocation)));
+        known.doubt.take_if(|_| {
+            let older = users::of_same_pod(&session.dir, &checks::record_of(allocation));
+            older.is_some_and(|it| !it.is_restored)
+        });
         if let Some(doubt) = &known.doubt {
             if doubt.cause() != DoubtCause::Overtaken
                 && let told @ (Others::None | Others::Devices(_)) =

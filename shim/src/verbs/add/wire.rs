@@ -71,7 +71,7 @@ impl Call {
         planted!(TrustsInheritedAddress if !has(AddressSource::New) => return unasked);
         // An older sandbox of the pod would answer itself.
         if has(AddressSource::Own)
-            && users::is_used_by_same_pod(&session.dir, &checks::record_of(allocation))
+            && users::of_same_pod(&session.dir, &checks::record_of(allocation)).is_some()
         {
             return unasked;
         }

@@ -122,6 +122,31 @@ async fn an_old_volume_gives_no_address_before_the_nodes_have_reported() -> Resu
     Ok(())
 }
 
+/// The agent cannot tell a lost record from that of an ADD that was killed in a ready sandbox, before its doubt ended.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_plugins_own_record_spares_a_repeated_add_its_doubt() -> Result<()> {
+    let mut cluster = cluster(1).await?;
+    let (mut a, mut b) = (Node::start(&cluster, "a").await?, Node::start(&cluster, "b").await?);
+    a.run("web").await?;
+    b.worker.agent.kill()?;
+    cluster.kill(0)?;
+    cluster.restart_and_wait(0).await?;
+    let node = &a.worker.node;
+    let ipam = json!({"range": RANGE, "addTimeoutMs": 3000});
+    let plugin = node.plugin_with(node.folder().join("bin/quorate"), "blue", ipam)?;
+    let (netns, args) =
+        (&a.namespaces[0].path(), "K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web;K8S_POD_UID=web");
+    let repeat = || plugin.run(Call { args, netns, ifname: "net1", ..Call::new("ADD", "web") });
+    repeat()?.succeeded()?;
+
+    fs::remove_file(node.files("ledger")?.remove(0))?;
+    a.worker.restart(&cluster, &cluster.endpoints()).await?;
+    a.worker.wait_for_files("ledger", 1).await?;
+    let repeated = repeat()?;
+    assert!(repeated.stdout.contains("IN_DOUBT"), "{repeated:?}");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn restarts_one_by_one_leave_no_doubt_even_with_a_dead_node() -> Result<()> {
     let mut cluster = cluster(3).await?;
