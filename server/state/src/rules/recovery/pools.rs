@@ -39,6 +39,18 @@ impl State {
         })
     }
 
+    /// Whether the pool of a network can become the stand-in for a name: it is missing, or this recovery has made it for an
+    /// address whose report named no pool, as with one from another plugin.
+    fn may_stand_in(&self, key: &PoolKey, name: &str) -> bool {
+        self.pool(key).is_none_or(|pool| {
+            self.has_version_5()
+                && !name.is_empty()
+                && pool.inline
+                && pool.stands_for.as_ref().is_none_or(String::is_empty)
+                && self.cluster.recovering.is_some_and(|since| pool.created > since)
+        })
+    }
+
     /// Whether a declaration wins over a stored pool: during a recovery, over all that no operator has changed in it.
     pub(crate) fn may_be_replaced(&self, pool: &Pool) -> bool {
         !self.replays(Old::ReportsOnlyInRecovery)
@@ -137,7 +149,7 @@ impl Apply<'_> {
         let named = choice.pool.beside(name);
         if self.state.pool(&named).is_some_and(|it| can_take(&it.spec, choice.cidr)) {
             choice.pool = named;
-        } else if self.state.pool(&choice.pool).is_none() && named != choice.pool {
+        } else if named != choice.pool && self.state.may_stand_in(&choice.pool, name) {
             let stand_in =
                 Pool { stands_for: Some(name.to_owned()), ..Pool::clone(&self.pool_of(&choice)) };
             self.write(Write::Pool(choice.pool.clone(), Some(Arc::new(stand_in))));
