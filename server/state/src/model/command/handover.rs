@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::ReportedAddress;
+use super::report::ReportedAddress;
 use crate::model::types::{AddressKey, AttachmentKey, Netns, NodeKey, Pod, Revision, Stamp};
 
 /// The definition of a handover: a range from which another plugin may still give addresses.
