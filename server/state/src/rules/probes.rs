@@ -135,7 +135,7 @@ impl Apply<'_> {
         self.write(Write::Reservation(key, Some(Arc::new(reservation))));
     }
 
-    /// Ends the reservation of a probe, because a node has reported the pod that answered.
+    /// Ends the reservation of a probe, because the pod that answered is known now.
     pub(crate) fn forget_answer(&mut self, space: &str, address: IpAddr) {
         planted!(KeepsExplainedAnswer => return);
         if self.state.has_answered(space, address) {

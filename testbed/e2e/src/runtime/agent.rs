@@ -14,7 +14,7 @@ use super::inside::Inside;
 use super::machine::Machine;
 
 /// For a start of the agent, or a few of its passes.
-const SOON: Duration = Duration::from_secs(20);
+pub(crate) const SOON: Duration = Duration::from_secs(20);
 /// The agent ignores younger attachments.
 pub(crate) const MIN_AGE: Duration = Duration::from_secs(1);
 /// How long the agent observes before it releases most of a node's addresses.

@@ -29,6 +29,11 @@ impl Network {
         Network { name: name.to_owned(), plugins: vec![main] }
     }
 
+    /// A routed network without a range, whose pods cannot probe.
+    pub(crate) fn ptp(name: &str) -> Network {
+        Network { name: name.to_owned(), plugins: vec![json!({"type": "ptp", "ipam": ipam(&[])})] }
+    }
+
     /// A network whose only pod gets the uplink of the node.
     pub(crate) fn host_device(name: &str, ranges: &[&str]) -> Network {
         let main = json!({"type": "host-device", "device": "uplink0", "ipam": ipam(ranges)});

@@ -9,6 +9,7 @@ mod deadline;
 mod deployed;
 mod full;
 mod identities;
+mod moving;
 mod podman;
 mod pods;
 mod probes;
@@ -73,6 +74,10 @@ scenarios! {
         "a parent with four subnets serves twenty nodes that come and go, with the controller's defaults";
     "pool-moved" => changing::pool_moved():
         "a pool moves to another network while pods come and go, and its definition stays as it is";
+    "type-changed" => moving::from_host_local(true):
+        "`type` changes from host-local to quorate while pods come and go: no address is left reserved";
+    "type-changed-ptp" => moving::from_host_local(false):
+        "the same on two nodes, in a network that cannot probe";
     "stateful-set" => identities::stateful_set(), quick:
         "db-0 is made again ten times on two nodes, and has its address each time";
     "migration" => identities::migration(), quick:

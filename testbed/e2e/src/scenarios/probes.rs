@@ -196,7 +196,7 @@ pub(super) async fn busy_bridge(stage: &mut Stage) -> Result<()> {
     let mut burst = tokio::process::Command::from(machine.command("sh")?);
     burst.args(["-c", BURST, &network.of_main_plugin().to_string()]).output().await?;
     let log = machine.output("cat", &["/var/lib/cni/quorate.log"])?;
-    let answered = log.matches("answers for every address").count();
+    let answered = log.matches(r#"reason="PROXY_ARP""#).count();
     ensure!(answered == 120, "only {answered} of 120 probes got their answer");
     stage.check_count(1).await?;
     lan.end(stage).await?;

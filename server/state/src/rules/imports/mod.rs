@@ -153,6 +153,9 @@ impl Apply<'_> {
         for (reported, choice) in added {
             let address = reported.address.addr();
             self.end_cool_down(&reported.space, address, Some((&new.attachment, &new.pod)));
+            if self.state.has_version_5() {
+                self.forget_answer(&reported.space, address);
+            }
             new.addresses.push(self.assign(&Pick { choice, address }));
             self.event(EventKind::Allocated, &choice.pool, address, &new);
         }
