@@ -133,8 +133,12 @@ pub enum Bug {
     TrustsRestartedCluster,
     /// The addresses of a new pool are not in doubt.
     TrustsNewPool,
+    /// Nor are those of a further range in a pool that is in use.
+    TrustsNewRange,
     /// No address is in doubt because of an unreported node.
     TrustsUnreportedNode,
+    /// An address that a killed ADD has got in doubt returns to its pod without that doubt.
+    ForgetsDoubt,
     /// Pods get the addresses that an unreported node probably uses, once the upper half is full.
     AssignsLowerHalf,
     /// An address is not in doubt although its network has it in another space.

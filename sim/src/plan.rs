@@ -197,6 +197,9 @@ pub struct Whereabouts {
     /// A further one has a definition of its own that always names whereabouts, and gets addresses that no pod has had.
     #[serde(default)]
     pub has_stray_vm: bool,
+    /// Another network has used Quorate for another part of the range, so its pool is not new. The pool's bounds change too.
+    #[serde(default)]
+    pub has_neighbour: bool,
     /// How long there is no cluster in a disaster, in milliseconds. whereabouts goes on meanwhile.
     #[serde(default)]
     pub outage_ms: u64,

@@ -18,6 +18,8 @@ pub const NETWORK: &str = "blue";
 pub const CIDR: &str = "10.8.0.0/24";
 /// The first address of the range. The definition names it as a next hop, so no pod may get it.
 pub const ROUTER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 8, 0, 1));
+/// The only address of another network in the range. whereabouts never gives it.
+pub const NEIGHBOUR: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 8, 0, 128));
 
 /// The plugin that the network's definition names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

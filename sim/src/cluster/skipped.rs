@@ -7,9 +7,10 @@
 //! space of their own, since the other judges count on an agent.
 
 use std::net::IpAddr;
+use std::pin::pin;
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use futures::future::{join_all, select, try_join_all};
 use quorate_proto::mac::Mac;
 use quorate_proto::reason::IN_DOUBT;
 use quorate_proto::v1;
@@ -250,16 +251,33 @@ impl SkippedNode {
         for at in 40..43 {
             self.try_pod(at, json!({"space": SILENT, "range": RANGE_OF_LATE})).await;
         }
-        self.try_pod(
-            43,
-            json!({"space": SILENT, "range": "10.99.0.7-10.99.0.7/24", "probe": false}),
-        )
-        .await;
+        let only = |last| {
+            let range = format!("10.99.0.{last}-10.99.0.{last}/24");
+            json!({"space": SILENT, "range": range, "probe": false})
+        };
+        self.try_pod(43, only(7)).await;
+        self.try_after_kill(44, only(8)).await;
+    }
+
+    /// The first ADD of a pod is killed, often before its abort. Its DEL comes before or after the ADD of the next sandbox.
+    async fn try_after_kill(&mut self, number: usize, ipam: Value) {
+        let (node, pod) = (self.rival.clone(), Pod::new(&self.rival, number, Return::NextSandbox));
+        let (killed, names) = pod.sandbox();
+        let call = CniCall { config: json!({"ipam": ipam}), pod: names, ..CniCall::default() };
+        select(pin!(node.add(&killed, call)), pin!(world::pause(0, 10))).await;
+        if chance(70) {
+            node.del(&killed, false).await;
+        }
+        self.try_sandbox(Pod { is_back: true, ..pod }, ipam).await;
+        node.del(&killed, false).await;
     }
 
     /// One attempt to start a pod on the second node.
     async fn try_pod(&mut self, number: usize, ipam: Value) {
-        let mut pod = Pod::new(&self.rival, number, Return::Repeated);
+        self.try_sandbox(Pod::new(&self.rival, number, Return::Repeated), ipam).await;
+    }
+
+    async fn try_sandbox(&mut self, mut pod: Pod, ipam: Value) {
         let (attachment, names) = pod.sandbox();
         self.rival.start_sandbox(&attachment.container, &names);
         let call = CniCall { config: json!({"ipam": ipam}), pod: names, ..CniCall::default() };

@@ -15,8 +15,11 @@ use crate::event::{Action, Answer, Attachment, HandoverStep, Pool, RunEvent};
 use crate::node::{Node, RENAMED};
 use crate::plan::Whereabouts;
 use crate::runtime::world::{self, chance, pause};
-use crate::whereabouts::{CIDR, Definition};
+use crate::whereabouts::{CIDR, Definition, NEIGHBOUR};
 use crate::wire;
+
+/// A part of the range that no pod gets, so that the operator can exclude it.
+const UNUSED: &str = "10.8.0.132/30";
 
 const APPLIED: &str = "operator: pool applied";
 const RELEASED: &str = "operator: address released";
@@ -29,7 +32,8 @@ impl Cluster {
     /// Starts whereabouts and the operator, if the plan has them.
     pub fn start_takeovers(&self) {
         let Some(plan) = self.plan().whereabouts else { return };
-        let addresses = self.objects().addresses.iter().copied().collect();
+        let neighbour = plan.has_neighbour.then_some(NEIGHBOUR);
+        let addresses = self.objects().addresses.iter().copied().chain(neighbour).collect();
         // Its cool-down changes, and whereabouts does not keep it.
         self.record(RunEvent::RangeDefined(Pool {
             name: CIDR.to_owned(),
@@ -73,7 +77,7 @@ impl Cluster {
         let apply_from = world::now() + plan.apply_ms * 1_000_000;
         while !self.is_winding_down() {
             if world::now() >= apply_from && chance(60) {
-                self.apply_pool().await;
+                self.apply_pool(plan).await;
             }
             let gone = self
                 .gone(|node, owner| node.name() == owner.node && !node.has_netns(&owner.container))
@@ -86,10 +90,15 @@ impl Cluster {
     }
 
     /// Declares the pool of the range, as a dry run has shown it.
-    async fn apply_pool(&self) {
+    async fn apply_pool(&self, plan: Whereabouts) {
         let cool_down_ms = Some(if chance(70) { 0 } else { self.plan().cool_down_ms });
-        let pools =
-            vec![v1::PoolSpec { cidr: CIDR.to_owned(), cool_down_ms, ..Default::default() }];
+        let exclude = Vec::from_iter((plan.has_neighbour && chance(30)).then(|| UNUSED.to_owned()));
+        let pools = vec![v1::PoolSpec {
+            cidr: CIDR.to_owned(),
+            cool_down_ms,
+            exclude,
+            ..Default::default()
+        }];
         let send = async |dry_run, if_diff| {
             let pools = pools.clone();
             let request = v1::ApplyPoolsRequest { pools, dry_run, if_diff, ..Default::default() };

@@ -279,6 +279,9 @@ impl Plan {
         let stops_agents =
             self.skips_running_node || self.has_careless_operator || self.healings > 0;
         self.interrupts_relays = !stops_agents && rng.random_bool(0.5);
+        if let Some(network) = &mut self.whereabouts {
+            network.has_neighbour = rng.random_bool(0.4);
+        }
     }
 
     fn add_changes_of_racks(&mut self, rng: &mut SmallRng) {
@@ -364,6 +367,7 @@ impl Plan {
             has_vm: false,
             has_second_vm: false,
             has_stray_vm: false,
+            has_neighbour: false,
             outage_ms: 0,
         });
         for _ in 0..rng.random_range(0..=2) {

@@ -50,6 +50,14 @@ pub(super) async fn run(node: Node) {
     }
 }
 
+/// Runs one pod of the other network in the range, which ends the doubt about the new pool.
+pub(super) async fn run_neighbour(node: Node) {
+    let pod = Pod { network: Network::Green, ..Pod::default() };
+    if let Some(attachment) = kubelet::set_up(&node, &pod).await {
+        kubelet::tear_down(&node, &attachment).await;
+    }
+}
+
 async fn pod(node: &Node) {
     let name = format!("web-{}-{}", node.name(), node.new_container());
     let uid = format!("uid-{name}");

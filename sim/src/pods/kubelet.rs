@@ -224,7 +224,7 @@ pub(super) async fn live(node: &Node, stays: bool) {
 }
 
 /// Tries new sandboxes until one is set up. `None` if the node winds down first.
-async fn set_up(node: &Node, pod: &Pod) -> Option<Attachment> {
+pub(super) async fn set_up(node: &Node, pod: &Pod) -> Option<Attachment> {
     let mut back_off = 20;
     loop {
         if let Some(attachment) = try_sandbox(node, pod).await {
@@ -260,6 +260,7 @@ pub(super) fn sandbox(node: &Node, pod: &Pod) -> Attachment {
     let network = String::from(match pod.network {
         Network::Storage => NETWORK,
         Network::Blue => whereabouts::NETWORK,
+        Network::Green => "green",
         Network::Racks => "racks",
         Network::Lan => "lan",
     });

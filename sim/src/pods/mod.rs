@@ -43,6 +43,11 @@ pub fn start(cluster: &Cluster) {
         cluster.add_node(node.clone());
         node.boot();
     }
+    if plan.whereabouts.is_some_and(|network| network.has_neighbour)
+        && let Some(node) = cluster.nodes().pop()
+    {
+        node.add_place(blue::run_neighbour(node.clone()));
+    }
     controller::start(cluster);
 }
 

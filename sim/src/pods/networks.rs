@@ -33,6 +33,8 @@ pub enum Network {
     Storage,
     /// Its pods name the range that whereabouts has at first.
     Blue,
+    /// Its pods name another part of that range, and have always used Quorate.
+    Green,
     /// Its pods name pools with limits.
     Racks,
     /// Its pods probe.
@@ -46,6 +48,10 @@ impl Pod {
             (node.cluster().plan(), self.pools(node), is_bridged(node, self));
         let mut ipam = match &pools[..] {
             _ if self.network == Network::Blue => blue_range(node),
+            _ if self.network == Network::Green => {
+                let only = whereabouts::NEIGHBOUR;
+                json!({"range": whereabouts::CIDR, "range_start": only, "range_end": only})
+            }
             [range] if range.contains('/') => json!({"range": range}),
             [pool] if is_bridged => json!({"pools": [["deleted", pool]]}),
             _ => json!({"pools": pools}),
@@ -77,7 +83,7 @@ impl Pod {
                 of_plan.take(1).collect()
             }
             Network::Storage => of_plan.collect(),
-            Network::Blue => vec![whereabouts::CIDR.to_owned()],
+            Network::Blue | Network::Green => vec![whereabouts::CIDR.to_owned()],
             Network::Racks => self.slots.clone(),
             Network::Lan => vec![super::lan::RANGE.to_string()],
         }

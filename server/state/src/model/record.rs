@@ -195,6 +195,9 @@ pub struct Allocation {
     pub has_returned: bool,
     /// It comes from a ledger record whose sandbox no runtime has listed as running. Its DEL may have come long ago.
     pub is_only_in_ledger: bool,
+    /// Its ADD was told that an unreported node may use the addresses. Its pod may never have started, so they do not count as
+    /// the pod's own.
+    pub is_in_doubt: bool,
 }
 
 impl Allocation {
@@ -329,8 +332,8 @@ pub struct Cooling {
     pub waiter: Waiter,
     /// How much depends on it.
     pub rank: Rank,
-    /// Something may still use it: a device has answered a probe, the pod's node was not the one to release it, or an ADD has
-    /// given it up in doubt. It then cools down for as long as one that waits, and so is assigned last.
+    /// Something may still use it: a device has answered a probe, the pod's node was not the one to release it, or the pod
+    /// had it only in doubt. It then cools down for as long as one that waits, and so is assigned last.
     pub may_be_used: bool,
 }
 

@@ -83,8 +83,12 @@ impl State {
             || self.is_same_vm(&own.attachment, &own.pod, other)
     }
 
-    /// Whether an unreported node may use a picked address. Call this before it is assigned.
-    pub(crate) fn doubts_pick(&self, request: &Allocate, pick: &Pick<'_>) -> bool {
+    /// Whether an unreported node may use one of the picked addresses. Call this before they change hands.
+    pub(crate) fn doubts_picks(&self, request: &Allocate, picks: &[Pick<'_>]) -> bool {
+        picks.iter().any(|pick| self.doubts_pick(request, pick))
+    }
+
+    fn doubts_pick(&self, request: &Allocate, pick: &Pick<'_>) -> bool {
         let Pick { choice, address } = *pick;
         let space = &choice.pool.space;
         let is_returning = || {
@@ -92,11 +96,11 @@ impl State {
             let cooling = index.and_then(|index| index.cooling.get(&number(address)));
             cooling.is_some_and(|it| !it.may_be_used && self.is_waiter(request, it))
         };
-        // An address with an owner is one that the pod's virtual machine keeps.
+        // An owner is an older sandbox of the pod, or a launcher pod of its virtual machine.
         self.doubts(&choice.pool)
             && !self.is_vacated_address(space, address)
             && !is_returning()
-            && self.owners_of(space, address).next().is_none()
+            && self.owners_of(space, address).all(|owner| owner.unpack().is_in_doubt)
     }
 
     /// The same for an allocation of which it is not known how its addresses were picked.

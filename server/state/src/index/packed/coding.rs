@@ -48,11 +48,14 @@ const KEEPS: u8 = 0x23;
 
 const ONLY_IN_LEDGER: u8 = 0x2b;
 
+const IN_DOUBT: u8 = 0x33;
+
 /// The fields of an allocation that take a byte only if they are set.
 #[derive(Clone, Copy)]
 pub(super) struct Marks {
     pub(super) has_returned: bool,
     pub(super) is_only_in_ledger: bool,
+    pub(super) is_in_doubt: bool,
 }
 
 // These functions avoid branches on digits, which are random.
@@ -182,13 +185,16 @@ impl Writer {
         }
     }
 
-    /// The marks of cluster versions 3 and 4. Most allocations have none.
+    /// Most allocations have no marks.
     pub(super) fn marks(&mut self, marks: Marks, addresses: &[Assigned]) -> &mut Writer {
         if marks.has_returned {
             self.byte(RETURNED);
         }
         if marks.is_only_in_ledger {
             self.byte(ONLY_IN_LEDGER);
+        }
+        if marks.is_in_doubt {
+            self.byte(IN_DOUBT);
         }
         if addresses.iter().any(|held| held.kept.is_some()) {
             self.byte(KEEPS).0.extend(addresses.iter().map(|held| match held.kept {
@@ -372,13 +378,14 @@ impl<'a> Reader<'a> {
     pub(super) fn marks(&mut self, addresses: &mut [Assigned]) -> Option<Marks> {
         let has_returned = self.skip(RETURNED);
         let is_only_in_ledger = self.skip(ONLY_IN_LEDGER);
+        let is_in_doubt = self.skip(IN_DOUBT);
         if self.skip(KEEPS) {
             for held in addresses {
                 held.kept =
                     *[None, Some(Kept::Guest), Some(Kept::Spare)].get(usize::from(self.byte()?))?;
             }
         }
-        Some(Marks { has_returned, is_only_in_ledger })
+        Some(Marks { has_returned, is_only_in_ledger, is_in_doubt })
     }
 
     /// Skips the next byte if it is this one.

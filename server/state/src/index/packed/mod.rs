@@ -85,6 +85,7 @@ impl Packed {
             origin,
             has_returned,
             is_only_in_ledger,
+            is_in_doubt,
         } = allocation;
         let key = key(attachment);
         let mut out = Writer(Vec::with_capacity(key.len() + 256));
@@ -109,8 +110,11 @@ impl Packed {
         });
         out.number(revision.index).number(u64::from(revision.position)).number(*made_wall_ms);
         // Last and without a flag, so that other allocations have the bytes of format version 1.
-        let marks =
-            coding::Marks { has_returned: *has_returned, is_only_in_ledger: *is_only_in_ledger };
+        let marks = coding::Marks {
+            has_returned: *has_returned,
+            is_only_in_ledger: *is_only_in_ledger,
+            is_in_doubt: *is_in_doubt,
+        };
         out.origin(*origin).marks(marks, addresses);
         if let Some(identity) = &pod.identity {
             out.text(identity);
@@ -256,7 +260,8 @@ impl Packed {
             Revision { index: bytes.number()?, position: u32::try_from(bytes.number()?).ok()? };
         let made_wall_ms = bytes.number()?;
         let origin = bytes.origin();
-        let coding::Marks { has_returned, is_only_in_ledger } = bytes.marks(&mut addresses)?;
+        let coding::Marks { has_returned, is_only_in_ledger, is_in_doubt } =
+            bytes.marks(&mut addresses)?;
         let identity = if bytes.0.is_empty() { None } else { Some(bytes.text()?) };
         let pod = Pod { namespace, name, uid, identity };
         Some(Allocation {
@@ -273,6 +278,7 @@ impl Packed {
             origin,
             has_returned,
             is_only_in_ledger,
+            is_in_doubt,
         })
     }
 }

@@ -100,6 +100,7 @@ fn any_allocation() -> impl Strategy<Value = Allocation> {
                 addresses,
                 has_returned: n[1] % 2 == 1,
                 is_only_in_ledger: n[2] % 2 == 1,
+                is_in_doubt: n[0] % 2 == 1,
             }
         },
     )
@@ -177,6 +178,7 @@ fn of_a_real_pod() -> Allocation {
         }],
         has_returned: false,
         is_only_in_ledger: false,
+        is_in_doubt: false,
     }
 }
 

@@ -115,6 +115,8 @@ impl Apply<'_> {
         let moved = older.and_then(|older| {
             [&slots, &held].into_iter().find_map(|slots| movable(self.state, request, slots, older))
         });
+        let mut is_in_doubt =
+            self.state.doubts_picks(request, moved.as_deref().unwrap_or_default());
         let mut passed = None;
         if let Some(older) = older {
             match moved {
@@ -125,18 +127,22 @@ impl Apply<'_> {
         }
         planted!(MovesByName => self.end_namesakes(attachment, &request.pod, false));
         let mut has_returned = passed.as_ref().is_some_and(|older| older.has_returned);
-        let (mut picked, mut is_in_doubt) = (Vec::new(), false);
-        let mut addresses: Vec<_> =
-            match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
-                Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
-                None => {
-                    let picks = pick_new(self.state, request, &slots, fits, self.now())?;
-                    has_returned = picks.iter().any(|pick| returns_to(self.state, request, pick));
-                    picked.extend(picks.iter().map(|pick| self.state.source_of(request, pick)));
-                    is_in_doubt = picks.iter().any(|pick| self.state.doubts_pick(request, pick));
-                    self.hand_out(request, &picks)
-                }
-            };
+        let mut picked = Vec::new();
+        let shared = || {
+            let picks = of_other_launcher(self.state, request, &slots)?;
+            is_in_doubt = self.state.doubts_picks(request, &picks);
+            Some(picks)
+        };
+        let mut addresses: Vec<_> = match moved.or_else(shared) {
+            Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
+            None => {
+                let picks = pick_new(self.state, request, &slots, fits, self.now())?;
+                has_returned = picks.iter().any(|pick| returns_to(self.state, request, pick));
+                picked.extend(picks.iter().map(|pick| self.state.source_of(request, pick)));
+                is_in_doubt = self.state.doubts_picks(request, &picks);
+                self.hand_out(request, &picks)
+            }
+        };
         add_routers(&mut addresses, &request.routers);
         if request.bridge_is_gateway {
             add_bridges(&mut addresses);
@@ -155,6 +161,7 @@ impl Apply<'_> {
             origin: Origin::Given,
             has_returned,
             is_only_in_ledger: false,
+            is_in_doubt,
         };
         self.add_kept_addresses(&mut allocation, request);
         let allocation = Arc::new(allocation);
@@ -169,7 +176,7 @@ impl Apply<'_> {
             self.cool_down_unowned(&older, None, false);
         }
         let sources = self.state.sources(&allocation, picked);
-        let vacancy = self.state.vacancy(&allocation, is_in_doubt);
+        let vacancy = self.state.vacancy(&allocation, allocation.is_in_doubt);
         Ok(Done::Allocated { allocation, fresh: true, sources, vacancy })
     }
 

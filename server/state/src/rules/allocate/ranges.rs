@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use quorate_bugs::planted;
+
 use crate::index::intervals::{Intervals, without};
 use crate::index::stored::Write;
 use crate::model::number::Span;
@@ -81,6 +83,7 @@ impl Apply<'_> {
         }
         if ranges != *old {
             let first_add = entry.pool.first_add.and(Some(self.at.revision));
+            planted!(TrustsNewRange => let first_add = entry.pool.first_add);
             let pool = Pool { ranges, first_add, ..Pool::clone(&entry.pool) };
             self.write(Write::Pool(key.clone(), Some(Arc::new(pool))));
         }

@@ -58,6 +58,7 @@ impl Apply<'_> {
             origin: Origin::Given,
             has_returned: own.is_some_and(|own| own.has_returned),
             is_only_in_ledger: false,
+            is_in_doubt: own.is_some_and(|own| own.is_in_doubt),
         }
     }
 

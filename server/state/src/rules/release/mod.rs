@@ -130,8 +130,9 @@ impl Apply<'_> {
         // Its guest may have migrated, and nothing tells to which launcher pod.
         let has_unknown_guest = is_of_unknown_vm(&allocation.pod);
         // Otherwise the pod's next ADD would count as a return to its own address.
-        let is_given_up_in_doubt = kind == EventKind::Aborted && self.state.doubts_any(allocation);
-        self.end_as(allocation, kind, has_unknown_guest || is_given_up_in_doubt)
+        let is_in_doubt = allocation.is_in_doubt && self.state.doubts_any(allocation);
+        planted!(ForgetsDoubt => let is_in_doubt = is_in_doubt && kind == EventKind::Aborted);
+        self.end_as(allocation, kind, has_unknown_guest || is_in_doubt)
     }
 
     /// The same if somebody else than its node ends it, so that nobody has seen its pod end.
