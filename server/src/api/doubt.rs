@@ -19,8 +19,9 @@ use tonic::{Code, Status};
 use super::edge::{Call, Edge};
 use super::privacy::Privacy;
 use super::status;
-use crate::codec::{parse, view};
+use crate::codec::{change, parse, view};
 use crate::nodes::checks::{Awaited, Tally};
+use crate::raft::replica::Leading;
 use crate::runtime::Runtime;
 use crate::types::Moment;
 
@@ -66,6 +67,26 @@ pub(super) async fn about<RT: Runtime>(
         (None, None, awaited) => (DoubtCause::Agents, ENDS_SOON, describe(call, &awaited?)),
     };
     Some(v1::Doubt { cause: cause.into(), remedy: remedy.to_owned(), details })
+}
+
+/// A doubt from an abort as the log keeps it. Below cluster version 5, some replicas would leave it out of their events.
+pub(super) fn for_log<RT: Runtime>(edge: &Edge<RT>, doubt: v1::Doubt) -> Option<v1::Doubt> {
+    let (remedy, details) = (change::cut(doubt.remedy), change::cut(doubt.details));
+    let is_known = edge.replica.machine.read(State::has_version_5);
+    is_known.then_some(v1::Doubt { remedy, details, ..doubt })
+}
+
+/// For `explain`: the node because of which an ADD may fail, although it would get an address.
+pub(super) async fn warning<RT: Runtime>(edge: &Edge<RT>, call: Call<'_, RT>) -> Option<String> {
+    let why = match edge.replica.machine.read(|state| state.doubted_node().cloned()) {
+        Some(node) => format!("{} is skipped", name(call, &node)),
+        // Only the leader hears the agents.
+        None if !matches!(edge.replica.leading(), Leading::Here) => return None,
+        None => {
+            describe(call, &pending(edge, call).await.filter(|it| *it != Awaited::Connections)?)
+        }
+    };
+    Some(format!("{why}, so a pod whose network cannot probe may fail with {IN_DOUBT}"))
 }
 
 /// Waits until the doubt after a start has ended, or refuses the call just before its deadline.
@@ -119,19 +140,24 @@ pub(super) async fn on_ping<RT: Runtime>(
     node: NodeKey,
     checked: &v1::Check,
 ) -> (Option<v1::Check>, u32) {
-    let (revision, pools_checked) = (edge.replica.machine)
-        .read(|state| (state.cluster().revision, state.cluster().pools_checked));
-    let (check, pause, wanted) = {
+    let revision = edge.replica.machine.read(|state| state.cluster().revision);
+    let (check, pause) = {
         let (mut tally, now) = (tally(edge), edge.replica.tenure().elapsed);
         tally.wanted = tally.wanted.max(since_start(edge));
         let checked = parse::revision(&checked.revision).filter(|_| checked.leader == tally.id);
         let check = v1::Check { leader: tally.id, revision: Some(view::revision(revision)) };
-        (tally.hear(node, checked, now).then_some(check), tally.pause(), tally.wanted)
+        (tally.hear(node, checked, now).then_some(check), tally.pause())
     };
     // The end of a doubt must reach the other replicas, also if no further ADD comes.
-    let unchecked = wanted.filter(|wanted| *wanted > pools_checked.unwrap_or_default());
-    awaited(edge, call, unchecked).await;
+    pending(edge, call).await;
     (check, pause.as_millis().try_into().unwrap_or(u32::MAX))
+}
+
+/// What any doubt waits for.
+async fn pending<RT: Runtime>(edge: &Edge<RT>, call: Call<'_, RT>) -> Option<Awaited> {
+    let pools_checked = edge.replica.machine.read(|state| state.cluster().pools_checked);
+    let unchecked = tally(edge).wanted.filter(|wanted| *wanted > pools_checked.unwrap_or_default());
+    awaited(edge, call, unchecked).await
 }
 
 /// What the doubt after a start waits for, or else that about the pools of a revision. Ends those that wait for nothing.

@@ -132,8 +132,9 @@ impl Handler for v1::AbortRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(mut self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         check_caller(edge, call, &self.caller, &node_of(&self.attachment)).await?;
+        self.doubt = self.doubt.and_then(|it| doubt::for_log(edge, it));
         let answers = parse::each("answers", &self.answers, MAX_SLOTS, command::probe_answer)?;
         let (header, done) = edge.write(Command::Abort(self), call).await?;
         // From the state, so that a repeated abort gets the same answer.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use prost::Message;
 use quorate_proto::limits::MAX_TEXT_BYTES;
-use quorate_proto::reason::ADDRESS_ANSWERS;
+use quorate_proto::reason::{ADDRESS_ANSWERS, IN_DOUBT};
 use quorate_proto::storage::v1::{self as storage, command};
 use quorate_proto::v1;
 use quorate_state::command::{Allocate, PoolChoice, PoolSpec, ProbeAnswer, Release};
@@ -79,7 +79,10 @@ impl Decision<'_> {
         let storage::Command { command, actor, call } = message;
         let first = match (command, call) {
             (Some(command::Command::Allocate(request)), _) => self.refused_add(request),
-            (Some(command::Command::Abort(_)), _) => self.answered_add(),
+            (Some(command::Command::Abort(abort)), _) => match abort.doubt {
+                Some(doubt) => self.doubted_add(&doubt),
+                None => self.answered_add(),
+            },
             (Some(command::Command::Note(result)), Some(call)) => {
                 Some(self.operation(call, result))
             }
@@ -156,6 +159,16 @@ impl Decision<'_> {
             pools: self.refusing_pools().into_iter().map(|pool| pool.name).collect(),
             refused: Some(v1::RefusedAdd { reason, message, slots, requested, kept_back: false }),
             ..v1::Event::default()
+        })
+    }
+
+    /// An ADD that the plugin has given up, because its addresses were in doubt.
+    fn doubted_add(&self, v1::Doubt { details, remedy, .. }: &v1::Doubt) -> Option<v1::Event> {
+        let (reason, message) = (IN_DOUBT.to_owned(), cut(format!("{details}; {remedy}")));
+        Some(v1::Event {
+            kind: v1::EventKind::Refused.into(),
+            refused: Some(v1::RefusedAdd { reason, message, ..Default::default() }),
+            ..self.of_address(self.changes.events.first()?)
         })
     }
 

@@ -266,6 +266,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
         imported: summary.imported,
         retired: !summary.is_active,
         unreported: summary.is_unreported,
+        is_risk_accepted: summary.is_risk_accepted,
         had_addresses: summary.had_addresses,
         has_subnet: summary.has_subnet,
         retired_machines: summary.dead_machines.clone(),

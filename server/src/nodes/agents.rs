@@ -115,13 +115,15 @@ impl Agents {
             let expected = state.active_nodes(after.as_ref()).take(most).filter(is_wanted);
             let nodes: BTreeSet<NodeKey> = expected.chain(statuses.keys().cloned()).collect();
             let nodes = nodes.into_iter().map(|node| {
-                (state.holds_any(&node), state.is_unreported(&node), state.checked(&node), node)
+                let skip = (state.is_unreported(&node), state.is_risk_accepted(&node));
+                (state.holds_any(&node), skip, state.checked(&node), node)
             });
             let page =
                 pages::cut(nodes, size, |(.., node)| pages::join(&[&node.cluster, &node.name]));
             (state.cluster().clone(), page)
         });
-        let agents = page.into_iter().map(|(has_addresses, unreported, checked, node)| {
+        let agents = page.into_iter().map(|(has_addresses, skip, checked, node)| {
+            let (unreported, is_risk_accepted) = skip;
             let (received, age) = statuses.remove(&node).unzip();
             let status = received.map(|one| {
                 let findings = one.findings.as_ref().filter(|_| request.findings);
@@ -140,6 +142,7 @@ impl Agents {
                 age_ms,
                 has_addresses,
                 unreported,
+                is_risk_accepted,
                 handovers_checked,
                 ..v1::AgentInfo::default()
             }

@@ -231,7 +231,7 @@ impl Call {
         self.warn_of_given(&allocation, summary);
         if fresh && let Err(failure) = self.check_unused(session, &allocation).await {
             drop(begun);
-            self.undo(session, &[]).await;
+            self.undo(session, &[], None).await;
             return Err(failure);
         }
         let known = Known {
@@ -277,7 +277,7 @@ impl Call {
         };
         match outcome {
             Ok(_) => drop(deliver::all(session, DELIVERY).await),
-            Err(_) if fresh => drop(self.undo(session, &[]).await),
+            Err(_) if fresh => drop(self.undo(session, &[], None).await),
             // The record may have this stamp now. After a recovery, an abort would then release addresses in use.
             Err(_) => {}
         }
@@ -292,7 +292,7 @@ impl Call {
         fresh: bool,
         summary: &mut CallSummary,
     ) -> Result<Attempt, Failure> {
-        let kept_back = if fresh { self.undo(session, answers).await } else { None };
+        let kept_back = if fresh { self.undo(session, answers, None).await } else { None };
         if kept_back.is_none() || !self.may_take_next(answers) {
             return Err(self.answered_failure(answers, kept_back.as_deref()));
         }

@@ -66,9 +66,11 @@ pub(super) fn agents(survey: &Survey) -> Check {
     let deleted =
         deleted.filter_map(|agent| Some(format!("{}: {}", node_of(agent), deletion_of(agent)?)));
     let skipped = survey.agents.iter().flatten().filter(|agent| agent.unreported);
+    let (forced, skipped): (Vec<_>, Vec<_>) = skipped.partition(|agent| agent.is_risk_accepted);
     check
         .find(&problems::DELETED, deleted)
-        .find(&problems::SKIPPED, skipped.map(node_of))
+        .find(&problems::SKIPPED_BY_FORCE, forced.into_iter().map(node_of))
+        .find(&problems::SKIPPED, skipped.into_iter().map(node_of))
         .find(&problems::SILENT, silent)
         .find(&problems::NOT_READY, unready)
         .find(&problems::DRA, of_agents(survey, |status| some(status.dra_problem.clone())))

@@ -146,6 +146,10 @@ checks! {
         DELETED: Warning, "deleted nodes hold addresses",
             "Nodes that Kubernetes no longer has still hold addresses.",
             "docs/operate/alerts-nodes.md#quoratenodedeleted";
+        SKIPPED_BY_FORCE: Warning, "nodes were skipped by force",
+            "Nodes were skipped by force, so pods can get addresses that these nodes use. Start their agents, or retire them \
+             if they are dead.",
+            "docs/operate/skipped-nodes.md";
         SKIPPED: Warning, "skipped nodes have not reported",
             "A recovery has skipped nodes that may use unknown addresses, so pods get only a part of each pool, and only \
              after a probe. Start their agents, or retire them if they are dead.",
@@ -289,7 +293,7 @@ checks! {
             "A router answers for every address, so probes find no device, and pods start without that check.",
             "docs/operate/probe.md#a-router-answers-for-every-address";
         NOT_RESERVED: Warning, "pods may be waiting",
-            "ADDs have failed lately for addresses that probes could not reserve, so pods may still be waiting.",
+            "Devices have lately answered for addresses that probes could not reserve, so pods may be waiting.",
             "docs/operate/probe.md#an-address-is-not-reserved";
         DEVICES: Note, "other devices use addresses",
             "Probes have reserved addresses that other devices use.",

@@ -46,6 +46,9 @@ pub struct Node {
     /// State of its report in a recovery: `done`, `waits`, `missing`, `skipped` or `nothing`. Null if there is no recovery, unless
     /// the node is still `skipped`.
     report: Option<&'static str>,
+    /// It is `skipped` by force, so pods can get addresses that it uses.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_risk_accepted: bool,
     /// Version of the plugin or agent that called last. Null if it has not called since the leader was elected.
     pub version: Option<String>,
     last_contact: Option<String>,
@@ -96,6 +99,7 @@ impl From<v1::NodeInfo> for Node {
             last_contact: rfc3339(info.last_contact_wall_ms),
             last_contact_ms: info.last_contact_wall_ms,
             had_addresses: info.had_addresses,
+            is_risk_accepted: info.is_risk_accepted,
         }
     }
 }

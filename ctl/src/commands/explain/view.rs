@@ -274,6 +274,8 @@ impl From<v1::PoolTrial> for TriedPool {
             ("available", format!("has room{part}: {numbers}"))
         } else if trial.disabled {
             ("disabled", format!("is disabled: {numbers}"))
+        } else if free != "0" {
+            ("exhausted", format!("has no address for this pod{part}: {numbers}"))
         } else {
             ("exhausted", format!("is full{part}: {numbers}"))
         };

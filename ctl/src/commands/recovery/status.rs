@@ -105,6 +105,19 @@ impl Recovery {
         )
     }
 
+    /// What pods get while nodes are skipped.
+    fn about_risk(&self) -> String {
+        match self.nodes.iter().find(|node| node.is_skipped() && !node.is_risk_accepted) {
+            Some(node) => format!(
+                "Until then, pods get only a part of each pool, and only after a probe. To accept the risk of a duplicate \
+                 instead, run `quoratectl recovery skip-node {} --force`.",
+                node.full_name()
+            ),
+            None => "They were skipped by force, so new pods can get the addresses of their pods."
+                .to_owned(),
+        }
+    }
+
     /// What no report brings back.
     fn lost_settings(&self) -> String {
         let lost = match self.survived_wall_ms {
@@ -139,10 +152,9 @@ impl View for Recovery {
             }
             return format!(
                 "{over}\n\nThese nodes were skipped, and may use addresses that the cluster does not know: {}. Start their \
-                 agents, or run `quoratectl node retire` for those that are dead. Until then, pods get only a part of each \
-                 pool, and only after a probe, unless you have accepted the risk of a duplicate with `quoratectl recovery \
-                 skip-node --force`.{}",
+                 agents, or run `quoratectl node retire CLUSTER/NODE` for those that are dead. {}{}",
                 skipped.join(", "),
+                self.about_risk(),
                 self.about_retired()
             );
         }

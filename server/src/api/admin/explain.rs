@@ -5,6 +5,7 @@ use quorate_state::Refusal;
 use quorate_state::command::Allocate;
 use quorate_state::explain::Trial;
 
+use crate::api::doubt;
 use crate::api::edge::{Call, Edge};
 use crate::api::ipam::not_allocated;
 use crate::api::route::{Answer, Handler, Route};
@@ -33,7 +34,8 @@ impl Handler for v1::ExplainRequest {
             v1::ExplainResponse { header, pools, retired_machines, ..Default::default() };
         match outcome {
             Ok(addresses) => {
-                response.addresses = addresses.iter().map(ToString::to_string).collect()
+                response.addresses = addresses.iter().map(ToString::to_string).collect();
+                response.advice = doubt::warning(edge, call).await.unwrap_or_default();
             }
             Err(refusal) => {
                 let status = not_allocated(edge, call, &message, &refusal);

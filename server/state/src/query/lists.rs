@@ -37,6 +37,8 @@ pub struct NodeSummary {
     pub report_status: Option<ReportStatus>,
     /// See [`State::is_unreported`].
     pub is_unreported: bool,
+    /// See [`State::is_risk_accepted`].
+    pub is_risk_accepted: bool,
     /// See [`Node::had_addresses`].
     pub had_addresses: bool,
     /// It has a subnet that no operator has declared.
@@ -209,6 +211,7 @@ impl State {
             is_active: self.is_active(&key),
             report_status: self.report_status(&key),
             is_unreported: self.is_unreported(&key),
+            is_risk_accepted: self.is_risk_accepted(&key),
             imported,
             key,
             newest_wall_ms: machines

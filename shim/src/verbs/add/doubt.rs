@@ -90,9 +90,11 @@ impl Call {
         fresh: bool,
     ) -> Result<Attempt, Failure> {
         let v1::Doubt { remedy, details, .. } = doubt;
-        let is_undone = fresh && self.undo(session, &[]).await.is_some();
-        if is_undone && doubt.cause() == DoubtCause::Overtaken && self.time_left() > ANOTHER_ADDRESS
-        {
+        let tries_again =
+            doubt.cause() == DoubtCause::Overtaken && self.time_left() > ANOTHER_ADDRESS;
+        let is_undone =
+            fresh && self.undo(session, &[], (!tries_again).then_some(doubt)).await.is_some();
+        if is_undone && tries_again {
             tracing::warn!("{details}; asking for another address");
             return Ok(Attempt::GaveWay);
         }

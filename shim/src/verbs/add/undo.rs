@@ -59,11 +59,12 @@ impl Call {
     }
 
     /// Releases the addresses that this ADD has assigned and cannot use. Returns those of `answers` that the cluster keeps
-    /// back, if it has answered.
+    /// back, if it has answered. `doubt` is the one with which the ADD fails.
     pub(super) async fn undo(
         &self,
         session: &mut Session,
         answers: &[v1::ProbeAnswer],
+        doubt: Option<&v1::Doubt>,
     ) -> Option<Vec<String>> {
         if self.is_claim() {
             // See `Record::must_go_before_release`.
@@ -80,6 +81,7 @@ impl Call {
                     spooled: false,
                     boot_id: boot_id.clone(),
                     answers: answers.to_vec(),
+                    doubt: doubt.cloned(),
                 };
                 client.abort(request, left).await
             })

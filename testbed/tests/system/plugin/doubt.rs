@@ -106,6 +106,11 @@ async fn an_old_volume_gives_no_address_before_the_nodes_have_reported() -> Resu
     let mut b = Node::start(&cluster, "b").await?;
     let refusal = b.refusal("new", json!({"range": RANGE, "addTimeoutMs": 4000}))?;
     assert!(refusal.contains("IN_DOUBT") && refusal.contains("node local/a"), "{refusal}");
+    let config = cluster.folder().join("blue.json");
+    let ipam = json!({"type": "quorate", "range": RANGE});
+    fs::write(&config, json!({"cniVersion": "1.0.0", "name": "blue", "ipam": ipam}).to_string())?;
+    let explained = cluster.ctl_line(&format!("explain --node b --config {}", config.display()))?;
+    assert!(explained.contains("IN_DOUBT") && explained.contains("local/a"), "{explained}");
     // Without this file, the call itself does not show the loss. A repeated ADD must not replace the pod's record.
     fs::remove_file(a.worker.node.state().join("seen"))?;
     let (netns, args) =
@@ -213,9 +218,14 @@ async fn after_a_skip_a_pod_waits_until_the_operator_accepts_the_risk() -> Resul
         Ok(a.refusal("new", json!({"range": RANGE}))?.contains("node local/b has not reported"))
     })
     .await?;
-    assert!(cluster.ctl_line("recovery status")?.contains("quoratectl recovery skip-node --force"));
+    assert!(cluster.ctl_line("recovery status")?.contains("recovery skip-node local/b --force`"));
+    let explained = cluster.ctl_line("explain shop/new")?;
+    assert!(explained.contains("IN_DOUBT") && explained.contains("local/b"), "{explained}");
     assert!(cluster.ctl_line("recovery skip-node local/a --force --yes").is_err());
     cluster.ctl_line("recovery skip-node local/b --force --yes")?;
+    assert!(cluster.ctl_line("recovery status")?.contains("skipped by force"));
+    let doctor = String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?;
+    assert!(doctor.contains("skipped by force") && doctor.contains("with IN_DOUBT"), "{doctor}");
     a.add("new", json!({"range": RANGE}))?.succeeded()
 }
 

@@ -31,6 +31,11 @@ impl State {
             && !self.replays(Old::IgnoresUnreported)
     }
 
+    /// Whether a node is unreported, and was skipped by force.
+    pub fn is_risk_accepted(&self, node: &NodeKey) -> bool {
+        self.nodes.get(node).is_some_and(|it| it.skipped.is_some() && it.is_risk_accepted)
+    }
+
     /// An unreported node whose risk no operator has accepted.
     pub fn doubted_node(&self) -> Option<&NodeKey> {
         let (is_risk_accepted, node) = self.skipped.first()?;

@@ -177,7 +177,7 @@ fn abort(end: &Release) -> v1::AbortRequest {
         first: bound(it.first),
         last: bound(it.last),
     });
-    v1::AbortRequest { attachment, stamp, spooled, boot_id, answers, caller: None }
+    v1::AbortRequest { attachment, stamp, spooled, boot_id, answers, caller: None, doubt: None }
 }
 
 fn collect(all: &Collect) -> v1::CollectRequest {
