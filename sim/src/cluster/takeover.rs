@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use futures::future::{join, join_all};
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use rand::RngExt;
@@ -44,6 +45,9 @@ pub(super) async fn run(cluster: Cluster, plan: Whereabouts) {
     let start = world::sleep(Duration::from_millis(plan.start_ms));
     let is_installed = cluster.wait_for_installation().await.is_some();
     start.await;
+    if is_installed && plan.has_neighbour && plan.is_careless {
+        cluster.change_type_unseen().await;
+    }
     // Whether Quorate has the whole range after a takeover or an import.
     let mut is_moved = false;
     while is_installed && !cluster.is_winding_down() {
@@ -278,6 +282,17 @@ impl Cluster {
         }
         self.record(RunEvent::DefinitionChanged);
         self.record_step(if to_quorate { ONLY_TYPE } else { PUT_BACK });
+    }
+
+    /// Changes `type` while the agents hang, so that only a doubt protects the latest pods of whereabouts.
+    async fn change_type_unseen(&self) {
+        let nodes = self.nodes();
+        let hang = join_all(nodes.iter().map(|node| node.hang_agent(Duration::from_secs(1))));
+        let change = async {
+            pause(300, 700).await;
+            self.change_definition(true);
+        };
+        join(hang, change).await;
     }
 
     /// Waits for a status of each agent. Nothing can protect
