@@ -3,7 +3,7 @@
 //! The cluster records each running container that it lacks. A difference that remains is logged
 //! as an error, and keeps the node from pinning a new incarnation of the cluster (`docs/develop/agent.md`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
@@ -63,7 +63,8 @@ pub struct Difference {
     /// True if the address is reserved, so the cluster will not assign it to another container.
     pub kept_back: bool,
     /// True if the container may be running. False if its network namespace is certainly gone, a
-    /// newer sandbox of the same pod on this node has inherited the address, or its DEL has come.
+    /// newer sandbox of the same pod on this node has inherited the address, or its DEL has come. For an
+    /// import without a known namespace, the runtime decides.
     pub alive: bool,
     /// The pod according to the ledger.
     pub pod: v1::Pod,
@@ -169,10 +170,13 @@ async fn once(
     };
     let by_name: BTreeMap<String, &Record> =
         records.iter().map(|record| (record.attachment.file_name(), record)).collect();
+    let stopped = records.iter().filter(|record| reconciler.running.lacks_import(record));
+    let stopped = BTreeSet::from_iter(stopped.map(|record| &record.attachment));
     let alive = |attachment: &Attachment, holder: Option<&Attachment>| {
         let Some(record) = by_name.get(&attachment.file_name()) else { return true };
         let holder = holder.and_then(|holder| by_name.get(&holder.file_name()));
         may_be_alive(record, &boot_id, visibility)
+            && !stopped.contains(attachment)
             && !holder.is_some_and(|new| is_newer(new, record))
     };
     let mut changed = false;

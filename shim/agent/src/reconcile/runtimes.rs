@@ -140,6 +140,15 @@ impl Running {
             None => self.sandboxes.contains(&record.attachment.container_id),
         }
     }
+
+    /// Whether the sandbox of an imported record has stopped, and it has no network namespace that could show that. A runtime
+    /// without any sandbox may not be the one that runs the pods.
+    pub(crate) fn lacks_import(&self, record: &Record) -> bool {
+        record.imported
+            && record.netns_inode == 0
+            && !self.sandboxes.is_empty()
+            && !self.sandboxes.contains(&record.attachment.container_id)
+    }
 }
 
 /// Result of [`Runtimes::check`].

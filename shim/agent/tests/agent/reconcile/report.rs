@@ -9,6 +9,7 @@ use quorate_agent::reconcile::{Sockets, Visibility};
 use quorate_agent::report::{LedgerReport, report_twice};
 use quorate_proto::v1;
 use quorate_shim::{kernel, ledger};
+use quorate_testbed::cri::ready;
 
 use crate::reconcile::rules::attachment;
 use crate::reconcile::support::Node;
@@ -156,6 +157,22 @@ async fn gone_containers_prevent_pinning_only_if_they_may_still_be_running() {
     let alive: Vec<bool> = found.differences.iter().map(|one| one.alive).collect();
     assert_eq!(alive, [true, false]);
     assert!(!found.may_pin());
+}
+
+/// Only a pass removes such a record, and no pass runs before the new incarnation is pinned.
+#[tokio::test]
+async fn an_import_without_a_namespace_prevents_pinning_only_while_its_sandbox_may_run() {
+    for (running, may_pin) in [(&["other"][..], true), (&["other", "old"], false), (&[], false)] {
+        let node = Node::new();
+        node.write(&ledger::Record { imported: true, ..node.record("old", &v1::Netns::default()) });
+        node.cluster.state().next_differences = vec![vec![difference("old", None)]; 2];
+        let sandboxes = running.iter().map(|id| ready(id, &node.netns.alive(id).path));
+        let runtime = node.runtime(&Vec::from_iter(sandboxes));
+        let (mut session, mut reconciler) = (node.session(), node.reconciler_of(&runtime));
+        let visibility = reconciler.visibility(&mut session).await.unwrap();
+        let found = report_twice(&mut session, &mut reconciler, &visibility, Duration::ZERO).await;
+        assert_eq!(found.unwrap().may_pin(), may_pin, "{running:?}");
+    }
 }
 
 #[tokio::test]
