@@ -78,7 +78,8 @@ heals() {
   start_pod db-0 1
   step "a new pod has its address after $((SECONDS - began)) s"
   prints "$(<address-of-db)" address_of db-0
-  prints "$before" print_settings
+  # The check of a hook may have its pool just now.
+  within 30 prints "$before" print_settings
   has_changed "$cluster" ask .clusterId cluster status
   interfaces | grep "^cni-.* $(<address-of-db)/"
   prints '' duplicates

@@ -11,6 +11,7 @@ use quorate_client::Reason;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_core::session::Session;
+use quorate_proto::reason::IN_DOUBT;
 use quorate_proto::v1;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
@@ -28,11 +29,38 @@ pub(super) async fn run(session: &Session, plugin: &Path, node_file: &str) -> Re
     let added = call(plugin, "ADD", &config).await;
     // Also after a failed ADD, as a runtime does.
     let deleted = call(plugin, "DEL", &config).await;
-    let (result, _) = (added?, deleted?);
+    let note = match (added, deleted) {
+        // The cluster has answered, and the check has no interface on which it could probe. A skipped node must not fail an upgrade.
+        (Err(HookError::Plugin { why, .. }), Ok(_)) if why.starts_with(IN_DOUBT) => {
+            format!(
+                "the plugin has reached the cluster, but pods that cannot probe have to wait: {why}"
+            )
+        }
+        (added, deleted) => {
+            let (result, _) = (added?, deleted?);
+            format!(
+                "the plugin got the address {} and released it",
+                released(session, &result).await?
+            )
+        }
+    };
+    let request = v1::DeletePoolRequest { space: NAME.to_owned(), name: RANGE.to_owned() };
+    match session.client.delete_pool(request, session.budget()).await {
+        // A check on another node may have an address, or have deleted the pool.
+        Err(error) if !matches!(error.reason, Some(Reason::PoolInUse | Reason::PoolNotFound)) => {
+            Err(Error::call("the pool of the check was not deleted")(error))
+        }
+        _ => {
+            print_note(&note);
+            Ok(())
+        }
+    }
+}
+
+/// The address of an ADD's result, if the cluster has released it. A DEL also succeeds if the release only went to the spool.
+async fn released(session: &Session, result: &Value) -> Result<String> {
     let address = result["ips"][0]["address"].as_str().and_then(|cidr| cidr.split('/').next());
     let address = address.ok_or(Error::Incomplete("address"))?.to_owned();
-
-    // A DEL also succeeds if the release only went to the spool.
     let space = NAME.to_owned();
     let request = v1::GetAddressRequest { space, address: address.clone(), ..Default::default() };
     let answer = session.client.get_address(request, session.budget()).await;
@@ -40,28 +68,18 @@ pub(super) async fn run(session: &Session, plugin: &Path, node_file: &str) -> Re
         let why = format!("{address} is still in use");
         return Err(HookError::Plugin { verb: "DEL", why }.into());
     }
-    let request = v1::DeletePoolRequest { space: NAME.to_owned(), name: RANGE.to_owned() };
-    match session.client.delete_pool(request, session.budget()).await {
-        // A check on another node may have an address.
-        Err(error) if error.reason != Some(Reason::PoolInUse) => {
-            Err(Error::call("the pool of the check was not deleted")(error))
-        }
-        _ => {
-            print_note(&format!("the plugin got the address {address} and released it"));
-            Ok(())
-        }
-    }
+    Ok(address)
 }
 
 /// Runs the plugin, which keeps its own time limits, and returns its result.
-async fn call(plugin: &Path, verb: &'static str, config: &str) -> Result<Value> {
+async fn call(plugin: &Path, verb: &'static str, config: &str) -> Result<Value, HookError> {
     let failed = |why| HookError::Plugin { verb, why };
     let output = execute(plugin, verb, config).await;
     let output = output.map_err(|error| failed(format!("{}: {error}", plugin.display())))?;
     let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     if !output.status.success() {
         let why = result["msg"].as_str().map_or(output.status.to_string(), str::to_owned);
-        return Err(failed(why).into());
+        return Err(failed(why));
     }
     Ok(result)
 }

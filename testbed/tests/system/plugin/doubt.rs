@@ -221,6 +221,13 @@ async fn after_a_skip_a_pod_waits_until_the_operator_accepts_the_risk() -> Resul
     assert!(cluster.ctl_line("recovery status")?.contains("recovery skip-node local/b --force`"));
     let explained = cluster.ctl_line("explain shop/new")?;
     assert!(explained.contains("IN_DOUBT") && explained.contains("local/b"), "{explained}");
+    // The chart's check cannot probe either, and runs at each upgrade.
+    let (plugin, file) = (a.worker.node.folder().join("bin/quorate"), a.worker.node.node_file());
+    cluster.ctl_line(&format!(
+        "hook check --plugin {} --node-file {}",
+        plugin.display(),
+        file.display()
+    ))?;
     assert!(cluster.ctl_line("recovery skip-node local/a --force --yes").is_err());
     cluster.ctl_line("recovery skip-node local/b --force --yes")?;
     assert!(cluster.ctl_line("recovery status")?.contains("skipped by force"));
