@@ -254,6 +254,8 @@ async fn an_old_disk_also_asks_the_members_that_it_lists() -> Result<()> {
 async fn a_running_replica_stops_if_the_leader_knows_more_of_its_disk() -> Result<()> {
     let mut pods = Pods::start(3).await?;
     pods.cluster.make_leader(0).await?;
+    // A replica that does not follow the leader yet would refuse the only message.
+    pods.cluster.agreement().await?;
     let (leader, follower) = (pods.cluster.status(0).await?, pods.cluster.status(1).await?);
     let vote = raft::Vote { term: leader.term, leader: leader.id, committed: true };
     let header = leader.header.context("no header")?;
