@@ -30,13 +30,21 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     if !TOO_OLD.contains(&reason.as_str()) || others.any(newer) {
         return Vec::new();
     }
-    // A sandbox from before its node went back in time can be released before the plugin looks at it. Then the plugin
-    // cannot know that the clock went back, and the runtime's next ADD succeeds.
-    let is_released = |rival: &Call| match &rival.action {
-        Action::Add { attachment, .. } => history.releases_of(attachment).next().is_some(),
+    // A sandbox from before its node went back in time can end before the plugin looks at it: it is released, or an ADD of the
+    // lost time replaces it. Then the plugin cannot know that the clock went back, and the runtime's next ADD succeeds.
+    let has_ended = |rival: &Call| match &rival.action {
+        Action::Add { attachment: sandbox, .. } => {
+            let is_of_lost_time = |next: &Call| {
+                next.began > rival.began
+                    && matches!(&next.action, Action::Add { attachment: it, .. } if it != sandbox)
+                    && matches!(next.answer(), Some(Answer::CallerDied))
+            };
+            history.releases_of(sandbox).next().is_some()
+                || history.rivals_of(attachment).any(is_of_lost_time)
+        }
         _ => false,
     };
-    if reason == "SUPERSEDED" && history.rivals_of(attachment).any(is_released) {
+    if reason == "SUPERSEDED" && history.rivals_of(attachment).any(has_ended) {
         return Vec::new();
     }
     // Without its own file, the plugin cannot know that no DEL has ended the ADD, so it does not try it in a new epoch.
