@@ -195,8 +195,8 @@ pub struct Allocation {
     pub has_returned: bool,
     /// It comes from a ledger record whose sandbox no runtime has listed as running. Its DEL may have come long ago.
     pub is_only_in_ledger: bool,
-    /// Its ADD was told that an unreported node may use the addresses. Its pod may never have started, so they do not count as
-    /// the pod's own.
+    /// An unreported node may have used the addresses when they were assigned. The pod may never have started, so they do not
+    /// count as its own.
     pub is_in_doubt: bool,
 }
 

@@ -85,7 +85,7 @@ pub enum Command {
     Access(Box<AccessCommand>),
     /// Change nothing. Gives a revision to an entry of the log of changes.
     Note,
-    /// Reserve a range for one pod, or for nobody.
+    /// Reserve a range for one pod, or keep it from all pods.
     CreateReservation(ReservationSpec),
     /// An operator or a controller says that a node, or one machine of that name, is dead.
     RetireNode {
