@@ -123,6 +123,8 @@ pub enum Bug {
     IgnoresProbeAnswer,
     /// The reservation of a probe stays after a node has reported the pod that answered.
     KeepsExplainedAnswer,
+    /// It stays after the import of a pod that has its address from another plugin.
+    KeepsAnswerOfImport,
     /// The plugin does not probe an inherited address, although the older sandbox has never had it on its interface.
     TrustsInheritedAddress,
     /// An address that no pod has had counts as vacated.

@@ -3,10 +3,10 @@
 //! started pods that the backup lacks. New pods get none of their addresses, although these pods are cut off. If the plan probes,
 //! an operator then accepts the risk, and they answer.
 //!
-//! At last its agent starts, and an operator releases the address of a running pod by force. The two nodes have an address
-//! space of their own, since the other judges count on an agent.
+//! At last its agent starts, and an operator releases the address of a running pod by force. A pod of another plugin answers a
+//! probe too. The two nodes have an address space of their own, since the other judges count on an agent.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_server::codec::view;
 use quorate_shim::failure::ADDRESS_IN_USE;
-use quorate_state::{Key, LOWEST_VERSION, Record};
+use quorate_state::{Key, LOWEST_VERSION, Record, State};
 use serde_json::{Value, json};
 use tonic::Status;
 
@@ -29,6 +29,7 @@ use crate::network::Wire;
 use crate::node::plugin::CniCall;
 use crate::node::{Node, Role};
 use crate::plan::Disaster;
+use crate::pods::blue::cache_result;
 use crate::pods::controller::LAUNCHER;
 use crate::runtime::world::{self, chance};
 use crate::wire::{node_to_wire, to_wire};
@@ -46,6 +47,10 @@ const REUSE_WITHIN: Duration = Duration::from_millis(500);
 const LATE_PODS: u8 = 2;
 /// A range whose lower half has the addresses of those pods.
 const RANGE_OF_LATE: &str = "10.99.0.7-10.99.0.10/24";
+/// The address of a pod of another plugin.
+const FOREIGN: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 99, 0, 100));
+/// How long the agent may take to import that pod.
+const IMPORT_WITHIN: Duration = Duration::from_secs(2);
 
 const LEADER_DIED: &str = "skipped node: the leader dies after the skip";
 const WAITS: &str = "skipped node: an ADD waits for the recovery";
@@ -54,10 +59,11 @@ const UNKNOWN: &str = "skipped node: pods start while its own are unknown";
 const PROTECTED: &str = "skipped node: a report undoes an operator's release";
 const DOUBTED: &str = "skipped node: an ADD is refused in doubt";
 const ANSWERED: &str = "skipped node: its pod answers a probe";
+const IMPORTED: &str = "skipped node: a pod that has answered a probe is imported";
 
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 7] =
-    [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED, DOUBTED, ANSWERED];
+pub(crate) const STEPS: [&str; 8] =
+    [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED, DOUBTED, ANSWERED, IMPORTED];
 
 /// How a pod comes back.
 #[derive(Clone, Copy)]
@@ -99,8 +105,12 @@ impl Cluster {
 
     /// Whether addresses are in doubt because of an unreported node. Other doubts end by themselves.
     fn doubts_a_node(&self) -> bool {
+        self.leader_knows(|state| state.doubted_node().is_some())
+    }
+
+    fn leader_knows(&self, fact: impl FnOnce(&State) -> bool) -> bool {
         let leader = self.leader().and_then(|seat| self.replica(seat));
-        leader.is_some_and(|it| it.machine.read(|state| state.doubted_node().is_some()))
+        leader.is_some_and(|it| it.machine.read(fact))
     }
 
     /// Skips the unreported nodes again, by force. The scenario of the silent node does that at its own time.
@@ -222,7 +232,11 @@ impl SkippedNode {
         }
         self.change_space().await?;
         self.end_conflicts().await?;
-        self.release_by_force().await
+        self.release_by_force().await?;
+        if cluster.plan().probes {
+            self.import_answering_pod().await?;
+        }
+        Ok(())
     }
 
     async fn add_all(&mut self) -> Result<(), GaveUp> {
@@ -300,10 +314,7 @@ impl SkippedNode {
             self.try_pod(at, json!({"space": SILENT, "range": RANGE_OF_LATE, "probe": true})).await;
         }
         let mut late = self.late.iter().filter_map(|pod| pod.address);
-        let leader = self.cluster.leader().and_then(|seat| self.cluster.replica(seat));
-        if leader.is_some_and(|it| {
-            it.machine.read(|state| late.any(|address| state.has_answered(SILENT, address)))
-        }) {
+        if self.cluster.leader_knows(|state| late.any(|it| state.has_answered(SILENT, it))) {
             self.cluster.record_step(ANSWERED);
         }
         Ok(())
@@ -358,6 +369,34 @@ impl SkippedNode {
         let mut rival = Pod { is_back: true, ..Pod::new(&self.rival, 20, Return::Repeated) };
         rival.add(&self.cluster, address).await?;
         self.cluster.record_step(PROTECTED);
+        self.silent.kill_agent();
+        Ok(())
+    }
+
+    /// A pod of another plugin answers a probe while its agent is away. The agent then imports it, which explains the answer.
+    async fn import_answering_pod(&mut self) -> Result<(), GaveUp> {
+        let cluster = self.cluster.clone();
+        let (attachment, names) = Pod::new(&self.silent, 60, Return::Repeated).sandbox();
+        self.silent.make_netns(&attachment.container);
+        self.silent.start_sandbox(&attachment.container, &names);
+        let ipam = json!({"type": "whereabouts", "network_name": SILENT, "range": "10.99.0.0/24"});
+        cache_result(&self.silent, &attachment, &names, &ipam, FOREIGN);
+        cluster.devices().insert(FOREIGN, Mac::default());
+        let range = format!("{FOREIGN}-10.99.0.103/24");
+        self.try_pod(60, json!({"space": SILENT, "range": range, "probe": true})).await;
+        if !cluster.leader_knows(|state| state.has_answered(SILENT, FOREIGN)) {
+            return Ok(());
+        }
+        self.silent.start_agent();
+        let is_imported = || {
+            cluster.leader_knows(|state| {
+                state.owners_from(SILENT, FOREIGN).any(|(it, _)| it == FOREIGN)
+            })
+        };
+        if world::timeout(IMPORT_WITHIN, world::until(PAUSE, is_imported)).await.is_ok() {
+            cluster.record_step(IMPORTED);
+            self.check_reservations().await?;
+        }
         self.silent.kill_agent();
         Ok(())
     }

@@ -1,9 +1,11 @@
 //! Pods of the network that moves between whereabouts and Quorate. Each sandbox calls the plugin that the definition
 //! named when it began, also for its DEL.
 
+use std::net::IpAddr;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_proto::v1;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::kubelet::{self, DEL_DROPPED};
 use super::networks::{Network, Pod, blue_range};
@@ -120,16 +122,21 @@ async fn try_whereabouts(node: &Node, pod: &Pod, read: Definition) -> Option<Att
         node.take_down(&attachment);
         return None;
     };
-    cache_result(node, &attachment, &pod.names, &with_prefix(address));
+    cache_result(node, &attachment, &pod.names, &blue_range(node), address);
     node.start_sandbox(&attachment.container, &pod.names);
     node.up_foreign(&attachment, pod.identity.clone(), address);
     Some(attachment)
 }
 
 /// Writes the file that libcni keeps from an ADD to its DEL.
-fn cache_result(node: &Node, attachment: &Attachment, pod: &v1::Pod, address: &str) {
-    let config =
-        json!({"cniVersion": "1.0.0", "name": attachment.network, "ipam": blue_range(node)});
+pub(crate) fn cache_result(
+    node: &Node,
+    attachment: &Attachment,
+    pod: &v1::Pod,
+    ipam: &Value,
+    address: IpAddr,
+) {
+    let config = json!({"cniVersion": "1.0.0", "name": attachment.network, "ipam": ipam});
     let file = json!({
         "kind": "cniCacheV1",
         "networkName": attachment.network,
@@ -138,7 +145,7 @@ fn cache_result(node: &Node, attachment: &Attachment, pod: &v1::Pod, address: &s
         "netns": netns_path(&attachment.container),
         "config": BASE64_STANDARD.encode(config.to_string()),
         "cniArgs": [["K8S_POD_NAMESPACE", pod.namespace], ["K8S_POD_NAME", pod.name], ["K8S_POD_UID", pod.uid]],
-        "result": {"ips": [{"address": address}], "routes": [{"dst": "192.0.2.0/24", "gw": ROUTER}]},
+        "result": {"ips": [{"address": with_prefix(address)}], "routes": [{"dst": "192.0.2.0/24", "gw": ROUTER}]},
     });
     node.files().write(&node.files().cached_result(attachment), &file.to_string());
 }

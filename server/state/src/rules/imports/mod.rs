@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use quorate_bugs::planted;
 use quorate_proto::limits::MAX_SLOTS;
 
 use crate::index::packed::Packed;
@@ -153,7 +154,9 @@ impl Apply<'_> {
         for (reported, choice) in added {
             let address = reported.address.addr();
             self.end_cool_down(&reported.space, address, Some((&new.attachment, &new.pod)));
-            if self.state.has_version_5() {
+            let explains_answer = self.state.has_version_5();
+            planted!(KeepsAnswerOfImport => let explains_answer = false);
+            if explains_answer {
                 self.forget_answer(&reported.space, address);
             }
             new.addresses.push(self.assign(&Pick { choice, address }));

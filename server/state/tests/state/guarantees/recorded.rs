@@ -45,6 +45,12 @@ enum User {
 #[derive(Clone, Copy, Debug)]
 enum Action {
     Start(User, u8),
+    /// A start whose first ADD is killed before the pod uses the address. Its DEL may come before the next ADD.
+    Kill {
+        user: User,
+        index: u8,
+        has_del: bool,
+    },
     /// Ends the user's oldest container. Its ledger record may stay.
     Stop {
         user: User,
@@ -75,13 +81,17 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
         let (pod, claim) = ((0..NODES).prop_map(User::Pod), (0..NODES).prop_map(User::Claim));
         prop_oneof![(0..2_u8).prop_map(User::Vm), pod, claim]
     };
-    let start = |(user, any)| match user {
-        User::Vm(_) => Action::Start(user, any),
-        User::Pod(own) | User::Claim(own) => Action::Start(user, own),
+    let placed = || {
+        (user(), 0..NODES).prop_map(|(user, any)| match user {
+            User::Vm(_) => (user, any),
+            User::Pod(own) | User::Claim(own) => (user, own),
+        })
     };
+    let kill = |((user, index), has_del)| Action::Kill { user, index, has_del };
     let stop = |(user, leaves_record)| Action::Stop { user, leaves_record };
     let action = prop_oneof![
-        20 => (user(), 0..NODES).prop_map(start),
+        20 => placed().prop_map(|(user, index)| Action::Start(user, index)),
+        6 => (placed(), any::<bool>()).prop_map(kill),
         10 => (user(), any::<bool>()).prop_map(stop),
         6 => (0..NODES).prop_map(Action::Report),
         2 => (0..NODES).prop_map(Action::BlindReport),
@@ -124,6 +134,8 @@ struct World {
     left: Vec<ReportedAttachment>,
     /// The addresses that no pod had when a skipped node showed them, each with that node.
     shown: Vec<(IpAddr, NodeKey)>,
+    /// The address that the last ADD has got in doubt, if that ADD was killed.
+    killed_in_doubt: Option<IpAddr>,
     /// It rises when a retirement has ended the last one.
     epoch: u64,
     serial: u64,
@@ -133,9 +145,18 @@ struct World {
 impl World {
     fn run(actions: &[Action]) -> Reached {
         let (state, backup) = (state_of(VERSION), state_of(VERSION));
-        let (running, left, shown, reached) = Default::default();
-        let mut world =
-            World { state, backup, running, left, shown, epoch: 1, serial: 100, reached };
+        let (running, left, shown, killed_in_doubt, reached) = Default::default();
+        let mut world = World {
+            state,
+            backup,
+            running,
+            left,
+            shown,
+            killed_in_doubt,
+            epoch: 1,
+            serial: 100,
+            reached,
+        };
         actions.iter().for_each(|action| world.act(*action));
         for action in [Action::Accept, Action::Report, Action::Collect] {
             (0..NODES).for_each(|index| world.act(action(index)));
@@ -147,6 +168,7 @@ impl World {
     fn act(&mut self, action: Action) {
         match action {
             Action::Start(user, index) => self.start(user, index),
+            Action::Kill { user, index, has_del } => self.kill(user, index, has_del),
             Action::Stop { user, leaves_record } => self.stop(user, leaves_record),
             Action::Report(index) => self.report(index),
             Action::BlindReport(index) => self.send_report(index, false),
@@ -237,28 +259,13 @@ impl World {
         }
     }
 
-    fn start(&mut self, user: User, index: u8) {
+    /// Makes an ADD, and checks its doubt. `None` if it is refused.
+    fn add(&mut self, user: User, index: u8) -> Option<(Arc<Allocation>, Vacancy)> {
         let request = self.request(user, index);
-        self.note_danger(user);
-        let shown = self.shown.clone();
-        let answer = match self
-            .stamped(|stamp| Command::Allocate(Box::new(Allocate { stamp, ..request.clone() })))
-        {
+        let add = |stamp| Command::Allocate(Box::new(Allocate { stamp, ..request.clone() }));
+        let (answer, sources, vacancy) = match self.stamped(add) {
             Ok(Done::Allocated { allocation, sources, vacancy, .. }) => {
-                let is_doubted = |it: &Container| {
-                    let node = self.state.node(&it.answer.attachment.node);
-                    address(&it.answer) == address(&allocation)
-                        && node.is_some_and(|node| node.skipped.is_some() && !node.is_risk_accepted)
-                };
-                if sources == [AddressSource::New] && self.running.iter().any(is_doubted) {
-                    assert_eq!(
-                        vacancy,
-                        Vacancy::InDoubt,
-                        "{user:?} got an unreported pod's address"
-                    );
-                    self.reached.insert("an ADD for the address of an unreported pod");
-                }
-                allocation
+                (allocation, sources, vacancy)
             }
             Err(
                 Refusal::Recovering
@@ -266,9 +273,43 @@ impl World {
                 | Refusal::PoolExhausted { .. }
                 | Refusal::AddressDisputed(_)
                 | Refusal::Retired { .. },
-            ) => return,
+            ) => return None,
             other => panic!("{user:?}: {other:?}"),
         };
+        let is_doubted = |it: &Container| {
+            let node = self.state.node(&it.answer.attachment.node);
+            address(&it.answer) == address(&answer)
+                && node.is_some_and(|node| node.skipped.is_some() && !node.is_risk_accepted)
+        };
+        let is_unused = self.killed_in_doubt == Some(address(&answer));
+        if (sources == [AddressSource::New] || is_unused) && self.running.iter().any(is_doubted) {
+            assert_eq!(vacancy, Vacancy::InDoubt, "{user:?} got an unreported pod's address");
+            self.reached.insert(if is_unused {
+                "an ADD for the doubted address of a killed one"
+            } else {
+                "an ADD for the address of an unreported pod"
+            });
+        }
+        Some((answer, vacancy))
+    }
+
+    fn kill(&mut self, user: User, index: u8, has_del: bool) {
+        if self.running.iter().any(|it| it.user == user) {
+            return;
+        }
+        let Some((killed, vacancy)) = self.add(user, index) else { return };
+        if has_del {
+            self.release(&killed);
+        }
+        self.killed_in_doubt = (vacancy == Vacancy::InDoubt).then(|| address(&killed));
+        self.start(user, index);
+        self.killed_in_doubt = None;
+    }
+
+    fn start(&mut self, user: User, index: u8) {
+        self.note_danger(user);
+        let shown = self.shown.clone();
+        let Some((answer, _)) = self.add(user, index) else { return };
         let got = address(&answer);
         assert!(
             shown.iter().all(|(it, _)| *it != got),
@@ -323,6 +364,10 @@ impl World {
         if leaves_record && !matches!(user, User::Claim(_)) {
             self.left.push(record(&answer));
         }
+        self.release(&answer);
+    }
+
+    fn release(&mut self, answer: &Allocation) {
         let release = Release {
             attachment: answer.attachment.clone(),
             boot_id: BOOT.into(),
@@ -439,7 +484,7 @@ fn each_kind_of_add_meets_a_recorded_rival_in_a_recovery_and_after_it() {
     let (mut runner, mut reached) = (TestRunner::deterministic(), Reached::new());
     for _ in 0..1_000 {
         reached.extend(World::run(&actions().new_tree(&mut runner).unwrap().current()));
-        if reached.len() == 9 {
+        if reached.len() == 10 {
             return;
         }
     }
