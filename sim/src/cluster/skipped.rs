@@ -18,7 +18,7 @@ use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_server::codec::view;
 use quorate_shim::failure::ADDRESS_IN_USE;
-use quorate_state::{Key, LOWEST_VERSION, Record, State};
+use quorate_state::{FORCED_REUSE_AFTER_MS, Key, LOWEST_VERSION, Record, State};
 use serde_json::{Value, json};
 use tonic::Status;
 
@@ -47,8 +47,8 @@ const REUSE_WITHIN: Duration = Duration::from_millis(500);
 const LATE_PODS: u8 = 2;
 /// A range whose lower half has the addresses of those pods.
 const RANGE_OF_LATE: &str = "10.99.0.7-10.99.0.10/24";
-/// The address of a pod of another plugin.
-const FOREIGN: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 99, 0, 100));
+/// The address of a pod of another plugin: the first of its range while a node is unreported.
+const FOREIGN: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 99, 0, 102));
 /// How long the agent may take to import that pod.
 const IMPORT_WITHIN: Duration = Duration::from_secs(2);
 
@@ -308,6 +308,8 @@ impl SkippedNode {
     /// Accepts the risk, and fills the range of the late pods. Only the probe keeps the new pods from their addresses.
     async fn start_probing_pods(&mut self) -> Result<(), GaveUp> {
         self.cluster.accept_risks(|_| true).await?;
+        // The ADDs that have failed in doubt have left those addresses to cool down.
+        world::sleep(Duration::from_millis(FORCED_REUSE_AFTER_MS * 11 / 10)).await;
         let late = self.late.iter().filter_map(|pod| pod.address);
         self.cluster.devices().extend(late.map(|address| (address, Mac::default())));
         for at in 30..36 {
@@ -382,7 +384,7 @@ impl SkippedNode {
         let ipam = json!({"type": "whereabouts", "network_name": SILENT, "range": "10.99.0.0/24"});
         cache_result(&self.silent, &attachment, &names, &ipam, FOREIGN);
         cluster.devices().insert(FOREIGN, Mac::default());
-        let range = format!("{FOREIGN}-10.99.0.103/24");
+        let range = "10.99.0.100-10.99.0.103/24";
         self.try_pod(60, json!({"space": SILENT, "range": range, "probe": true})).await;
         if !cluster.leader_knows(|state| state.has_answered(SILENT, FOREIGN)) {
             return Ok(());
