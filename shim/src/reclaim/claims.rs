@@ -133,6 +133,11 @@ impl Pods {
         !running.is_empty() && self.listings.iter().all(has_all)
     }
 
+    /// Whether any pod has asked for the addresses of a claim since this time of CLOCK_BOOTTIME.
+    pub fn has_request_since(&self, since_ns: u64) -> bool {
+        self.requested.iter().any(|(_, at_ns)| *at_ns >= since_ns)
+    }
+
     fn sandboxes(&self) -> impl Iterator<Item = &PodSandbox> {
         self.listings.iter().flat_map(|listing| &listing.sandboxes)
     }

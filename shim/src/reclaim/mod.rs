@@ -334,7 +334,13 @@ fn of_an_earlier_boot(candidate: &Candidate, evidence: &Evidence) -> Verdict {
 
 fn of_this_boot(candidate: &Candidate, evidence: &Evidence) -> Verdict {
     let age_ns = evidence.here.now_ns.saturating_sub(candidate.latest_ns);
-    if age_ns < evidence.min_age_ns && !has_future_stamp(candidate, evidence) {
+    // A later pod can repeat the ADD of a claim. That leaves a future stamp as it is, and the ledger may not show it yet.
+    let may_be_repeated = candidate.pod_of_claim.is_some()
+        && evidence
+            .pods
+            .has_request_since(evidence.here.now_ns.saturating_sub(evidence.min_age_ns));
+    let is_of_undone_time = has_future_stamp(candidate, evidence) && !may_be_repeated;
+    if age_ns < evidence.min_age_ns && !is_of_undone_time {
         return Verdict::Keep(Keep::Young);
     }
     let (first, second) = match &evidence.listings {

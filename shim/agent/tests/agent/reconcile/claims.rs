@@ -180,6 +180,16 @@ fn the_pod_in_the_ledger_counts_if_the_cluster_has_one_from_undone_time() {
 }
 
 #[test]
+fn a_claim_from_undone_time_is_kept_while_a_request_may_have_repeated_its_add() {
+    let (stored, mut world) = (Candidate { latest_ns: 5_000 * SECOND, ..claim() }, node());
+    let oldest_ns = world.here.now_ns - world.min_age_ns;
+    world.pods.requested = vec![(pod("next", "next"), oldest_ns)];
+    assert_eq!(judge(&stored, &world), Verdict::Keep(Keep::Young));
+    world.pods.requested = vec![(pod("next", "next"), oldest_ns - 1)];
+    assert_eq!(judge(&stored, &world), GONE);
+}
+
+#[test]
 fn the_pod_in_the_ledger_also_counts_after_its_record_has_moved_to_a_new_node_name() {
     let mut stored = Candidate {
         pod_of_claim: Some(pod("undone", "undone")),
