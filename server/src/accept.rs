@@ -16,7 +16,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use quorate_tls::server::TlsStream;
-use quorate_tls::{Credential, HandshakeError, Server};
+use quorate_tls::{Credential, HandshakeError, Server, Shown};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::timeout_at;
@@ -87,17 +87,17 @@ pub struct TlsIncoming<S>(mpsc::Receiver<S>);
 
 impl TlsIncoming<Connection> {
     /// Starts to accept connections with a client certificate, and those of nodes that enrol. The future of
-    /// `revoked` is ready once a connection with that certificate must end.
+    /// `ended` is ready once a connection with that certificate must end.
     pub fn grpc<F: Future<Output = ()> + Send + 'static>(
         listener: TcpListener,
         server: Server,
         handshakes: Handshakes,
-        revoked: impl Fn(Arc<Credential>) -> F + Clone + Send + Sync + 'static,
+        ended: impl Fn(Arc<Credential>, Shown) -> F + Clone + Send + Sync + 'static,
     ) -> Self {
         let attempts = Arc::new(Mutex::new(Attempts::default()));
         let turns = Arc::new(HandshakeTurns::default());
         TlsIncoming::accept(listener, handshakes, move |stream| {
-            let (server, revoked, attempts) = (server.clone(), revoked.clone(), attempts.clone());
+            let (server, ended, attempts) = (server.clone(), ended.clone(), attempts.clone());
             let turns = turns.clone();
             async move {
                 let from = stream.peer_addr().ok().map(|from| from.ip());
@@ -105,16 +105,16 @@ impl TlsIncoming<Connection> {
                 turns.wait(&stream).await.map_err(HandshakeError::Io)?;
                 let accepted = server.accept_limited(stream, may_enrol).await?;
                 let credential = accepted.credential.map(Arc::new);
-                let trusted =
-                    credential.clone().filter(|it| revoked(it.clone()).now_or_never().is_none());
-                let allowance = if trusted.is_some() { usize::MAX } else { UNTRUSTED_BYTES };
+                let mut end = credential.clone().map(|it| Box::pin(ended(it, accepted.shown)));
+                drop(end.take_if(|end| end.now_or_never().is_some()));
+                let allowance = if end.is_some() { usize::MAX } else { UNTRUSTED_BYTES };
                 let (connection, mut keep) =
                     Connection::new(accepted.stream, credential, allowance);
-                let Some(trusted) = trusted else { return Ok((connection, Some(keep))) };
+                let Some(end) = end else { return Ok((connection, Some(keep))) };
                 tokio::spawn(async move {
                     tokio::select! {
                         () = keep.closed() => {}
-                        () = revoked(trusted) => {}
+                        () = end => {}
                     }
                 });
                 Ok((connection, None))
@@ -269,7 +269,7 @@ mod tests {
         }
 
         fn grpc(&self, listener: TcpListener) -> TlsIncoming<Connection> {
-            let never = |_credential| std::future::pending();
+            let never = |_credential, _shown| std::future::pending();
             TlsIncoming::grpc(listener, self.server.clone(), self.handshakes.clone(), never)
         }
 

@@ -5,12 +5,14 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use quorate_tls::Credential;
 use quorate_tls::server::TlsStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 use tonic::transport::server::Connected;
 
 use crate::api::access::Caller;
@@ -59,6 +61,15 @@ impl Connection<TcpStream> {
 }
 
 impl<S: Unpin> Connection<S> {
+    /// A connection to another replica, which ends within a second once `is_trusted` says no.
+    pub(crate) fn outgoing(stream: S, is_trusted: impl Fn() -> bool + Send + 'static) -> Self {
+        let (mut keep, kept) = oneshot::channel();
+        tokio::spawn(async move {
+            while timeout(Duration::from_secs(1), keep.closed()).await.is_err() && is_trusted() {}
+        });
+        Connection { stream, caller: Caller::default(), kept: Some(kept), allowance: usize::MAX }
+    }
+
     /// The stream, unless the connection has to end. Writes ask too: a client that does not read
     /// must not keep its connection that way.
     fn stream(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut S>> {

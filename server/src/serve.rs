@@ -300,8 +300,11 @@ async fn serve_grpc(
             router.serve_with_incoming_shutdown(incoming, stop).await
         }
         Some(secured) => {
-            let revoked = move |credential| secured.validity.clone().revoked(credential);
-            let incoming = TlsIncoming::grpc(listener, secured.server, secured.handshakes, revoked);
+            let server = secured.server.clone();
+            let ended = move |credential, shown| {
+                secured.validity.clone().ended(server.clone(), credential, shown)
+            };
+            let incoming = TlsIncoming::grpc(listener, secured.server, secured.handshakes, ended);
             router.serve_with_incoming_shutdown(incoming, stop).await
         }
     };

@@ -17,8 +17,9 @@ use crate::identity::Identity;
 use crate::material::{Material, NodeRoots};
 use crate::moment::Moment;
 use crate::pem::{self, Pem, Source};
-use crate::problem::Problem;
+use crate::problem::{Problem, Usage};
 use crate::reload::Reload;
+use crate::shown::Shown;
 
 /// The TLS server name with which a node asks for a connection without a certificate.
 pub(crate) const ENROLMENT_NAME: &str = "enrol.quorate.invalid";
@@ -105,6 +106,17 @@ impl Client {
     /// What the replicas have written into the certificate, if it is from an enrolment.
     pub fn enrolled(&self) -> Option<crate::Enrolled> {
         self.last().enrolled
+    }
+
+    /// Returns a check that says whether a new handshake would still accept the server of this connection.
+    pub fn check_of<IO>(&self, stream: &TlsStream<IO>) -> impl Fn() -> bool + use<IO> {
+        let (inner, authorities) =
+            (self.inner.clone(), self.last().authorities(&NodeRoots::default()));
+        let shown = Shown::of(stream.get_ref().1, Usage::Server, authorities);
+        move || match &inner {
+            Inner::Fixed(_) => shown.expires().is_none_or(|last| Moment::now() <= last),
+            Inner::Files(files) => shown.is_accepted(files),
+        }
     }
 
     fn last(&self) -> Arc<Material> {

@@ -16,6 +16,7 @@
 //! - `verify`: the rules for the other side's certificate.
 //! - `reload`: files that are replaced while the process runs.
 //! - [`client`], [`server`]: connections.
+//! - `shown`: whether the certificate of an open connection still counts.
 //! - [`handshake`]: errors of the handshake.
 //! - [`moment`]: times in certificates.
 //! - `loopback`: addresses that need no TLS.
@@ -36,6 +37,7 @@ pub mod pem;
 pub mod problem;
 mod reload;
 pub mod server;
+mod shown;
 mod verify;
 
 pub use client::{Client, Expect};
@@ -48,3 +50,4 @@ pub use moment::Moment;
 pub use pem::{Pem, Source};
 pub use problem::Problem;
 pub use server::{Accepted, Server};
+pub use shown::Shown;

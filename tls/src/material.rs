@@ -61,7 +61,7 @@ pub(crate) struct Material {
     pub(crate) certificate_file: String,
     /// File with the CAs, for errors.
     pub(crate) ca_file: String,
-    roots: Roots,
+    pub(crate) roots: Roots,
     client: ClientConfig,
     /// Only replicas have them.
     servers: Option<Servers>,

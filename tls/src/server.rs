@@ -16,7 +16,9 @@ use crate::handshake::HandshakeError;
 use crate::identity::Identity;
 use crate::moment::Moment;
 use crate::pem::{Source, Text};
+use crate::problem::Usage;
 use crate::reload::Reload;
+use crate::shown::Shown;
 use crate::verify;
 
 /// Accepts connections with a replica's certificate. Clones are cheap and share it.
@@ -34,6 +36,8 @@ pub struct Accepted<IO> {
     pub stream: TlsStream<IO>,
     /// The client's certificate, verified. `None` for a node that has come to enrol.
     pub credential: Option<Credential>,
+    /// For [`Server::accepts`].
+    pub shown: Shown,
 }
 
 impl Server {
@@ -87,6 +91,11 @@ impl Server {
         self.files.current().authorities(&self.files.nodes)
     }
 
+    /// Whether a new handshake would accept the certificate of an open connection.
+    pub fn accepts(&self, shown: &Shown) -> bool {
+        shown.is_accepted(&self.files)
+    }
+
     /// A client for connections to other replicas, with the same files.
     pub fn client(&self) -> Client {
         Client::sharing(self.files.clone())
@@ -119,6 +128,7 @@ impl Server {
     {
         let material = self.files.current();
         let servers = material.servers().map_err(HandshakeError::Own)?;
+        let authorities = material.authorities(&self.files.nodes);
         let handshake = async {
             let start = LazyConfigAcceptor::new(Acceptor::default(), io).await?;
             let enrols = start.client_hello().server_name() == Some(ENROLMENT_NAME)
@@ -135,7 +145,8 @@ impl Server {
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let theirs = |problem| HandshakeError::Theirs { problem, ca: material.ca_file.clone() };
         let credential = certificate.map(verify::credential).transpose().map_err(theirs)?;
-        Ok(Accepted { stream, credential })
+        let shown = Shown::of(stream.get_ref().1, Usage::Client, authorities);
+        Ok(Accepted { stream, credential, shown })
     }
 
     /// Performs the handshake for HTTP (ALPN `http/1.1`). The client needs no certificate: probes

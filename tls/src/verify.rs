@@ -122,7 +122,7 @@ pub(crate) struct FromClient {
 }
 
 impl FromClient {
-    fn verify(
+    pub(crate) fn verify(
         &self,
         leaf: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],

@@ -59,7 +59,7 @@ async fn silent_connections_do_not_delay_others() {
     let (listener, address) = listener().await;
     let mut registry = Registry::default();
     let mut incoming =
-        TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry), |_| {
+        TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry), |_, _| {
             std::future::pending()
         });
     let mut silent = Vec::new();
@@ -140,7 +140,7 @@ async fn grpc_requires_a_client_certificate() {
     let (listener, address) = listener().await;
     let mut registry = Registry::default();
     let mut incoming =
-        TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry), |_| {
+        TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry), |_, _| {
             std::future::pending()
         });
     // In TLS 1.3 the client finishes its handshake before the server has checked the certificate.

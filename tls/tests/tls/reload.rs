@@ -4,7 +4,7 @@ use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use quorate_testbed::certificates::Authority;
-use quorate_tls::{Client, HandshakeError, Server};
+use quorate_tls::{Client, Expect, HandshakeError, Server};
 
 use crate::support::{Folder, lasting, lasts, met, until};
 
@@ -65,4 +65,26 @@ async fn a_ca_is_replaced_in_three_steps() {
     let left_behind = Client::new(&old.named("quorate://node/old").inline(&both)).unwrap();
     let error = met(&left_behind, &server).await.unwrap_err();
     assert_matches!(error, HandshakeError::Ours { .. });
+}
+
+/// The other replica has no reason to close the connection itself.
+#[tokio::test]
+async fn a_replica_stops_trusting_the_server_of_an_open_connection_with_its_ca() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let (both, own) = (format!("{}{}", old.pem, new.pem), new.named("quorate://peer/a"));
+    let (here, there) =
+        (Folder::new(&both, &own), Folder::new(&both, &old.named("quorate://peer/b")));
+    let client = Server::new(here.files.source()).unwrap().client();
+    let server = Server::new(there.files.source()).unwrap();
+    let (near, far) = tokio::io::duplex(64 * 1024);
+    let (near, far) = tokio::join!(client.connect(near, Expect::AnyPeer), server.accept(far));
+    let is_trusted = client.check_of(&near.unwrap());
+    assert!(is_trusted());
+    here.write(&new.pem, &own);
+    let start = Instant::now();
+    while is_trusted() {
+        assert!(start.elapsed() < Duration::from_secs(30), "the removed CA still counts");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert!(server.accepts(&far.unwrap().shown));
 }

@@ -10,13 +10,15 @@ use std::time::Duration;
 
 use quorate_state::access::{AccessRefusal, CertificateId, Standing};
 use quorate_state::types::{NodeKey, Revision};
-use quorate_tls::{Credential, Moment, Role, Server};
+use quorate_tls::{Credential, Moment, Role, Server, Shown};
 use tokio::sync::watch;
 
 use crate::raft::replica::Replica;
 
 /// How soon open connections notice a revocation, or that a CA is no longer trusted.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How soon they notice that a step of the wall clock has let their certificate expire.
+const READ_CLOCK_EVERY: Duration = Duration::from_secs(10);
 
 /// Why a certificate no longer counts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,7 +90,8 @@ impl Validity {
         Validity { replica, refused, changes: watch::Sender::default() }
     }
 
-    /// Wakes the open connections after each revocation and each removal of a CA, so that they need no timers. Never ends.
+    /// Wakes the open connections after each revocation and each removal of a CA, so that those of enrolled nodes need no timers.
+    /// Never ends.
     pub async fn follow(self: Arc<Self>, server: Server) {
         let (mut trusted, mut removals) = (server.authorities(), 0);
         loop {
@@ -104,15 +107,23 @@ impl Validity {
         }
     }
 
-    /// Returns once a connection with this certificate must end: when the certificate is revoked, and for a node also when a
-    /// CA is removed. An agent keeps its connection for the ADDs of its node, and only a new handshake checks the CA.
-    pub(crate) async fn revoked(self: Arc<Self>, credential: Arc<Credential>) {
+    /// Returns once a connection must end: when its certificate is revoked or has expired, or its CA is removed.
+    pub(crate) async fn ended(
+        self: Arc<Self>,
+        server: Server,
+        credential: Arc<Credential>,
+        shown: Shown,
+    ) {
         let mut changes = self.changes.subscribe();
-        let removals = changes.borrow().removals;
-        let is_node = credential.identity.role() == Role::Node;
-        while self.check_revocation(&credential).is_ok() && changes.changed().await.is_ok() {
-            if is_node && changes.borrow().removals != removals {
-                return;
+        while self.check_revocation(&credential).is_ok() && server.accepts(&shown) {
+            let expiry = async {
+                let Some(last) = shown.expires() else { return std::future::pending().await };
+                let left = Duration::from_secs(last.unix().saturating_sub(Moment::now().unix()));
+                tokio::time::sleep(left.clamp(LOOK_EVERY, READ_CLOCK_EVERY)).await;
+            };
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = expiry => {}
             }
         }
     }

@@ -26,6 +26,7 @@ use tower::util::BoxCloneSyncService;
 use tower::{ServiceExt, service_fn};
 
 use super::address_book::{AddressBook, BoxError};
+use crate::connection::Connection;
 use crate::settings::PeerAddress;
 use crate::storage::Disk;
 use crate::storage::peer_file::PeerFile;
@@ -267,10 +268,12 @@ async fn connect(
     to: SocketAddr,
     tls: quorate_tls::Client,
     expected: Expect,
-) -> Result<TokioIo<TlsStream<TcpStream>>, BoxError> {
+) -> Result<TokioIo<Connection<TlsStream<TcpStream>>>, BoxError> {
     let stream = TcpStream::connect(to).await?;
     stream.set_nodelay(true)?;
-    Ok(TokioIo::new(tls.connect(stream, expected).await?))
+    let stream = tls.connect(stream, expected).await?;
+    let is_trusted = tls.check_of(&stream);
+    Ok(TokioIo::new(Connection::outgoing(stream, is_trusted)))
 }
 
 /// An error with all its causes in one line. What is wrong with a certificate is in the innermost one.

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use quorate_client::Client;
 use quorate_proto::v1;
 use quorate_testbed::certificates::{Authority, Files, Leaf, replace};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
@@ -97,20 +98,10 @@ async fn a_new_certificate_that_is_not_valid_is_not_used() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_is_no_longer_trusted_is_disconnected() -> Result<()> {
+async fn connections_are_closed_at_their_age_and_no_call_fails() -> Result<()> {
     let arguments = ["--tls-connection-age-s", "1"].map(str::to_owned).to_vec();
     let cluster = Cluster::start(Config { tls: true, arguments, ..Config::default() }).await?;
-    let new = Authority::new();
-    let mut files = new.issue("quorate://admin/otto", "admin")?;
-    let shared = cluster.replica_files(0)?.ca;
-    let own = cluster.authority()?.pem.as_str();
-    replace(&shared, &[own, &new.pem].concat())?;
-    files.ca = shared.clone();
-    // One client keeps its connections.
-    let client = connect(cluster.endpoints(), &files)?;
-    let ping = async || client.ping(v1::PingRequest::default(), BUDGET).await.map(drop);
-    until("the new CA to be trusted", PATIENCE, ping).await?;
-    // The server closes them again and again, and no call fails because of that.
+    let client = connect(cluster.endpoints(), &cluster.authority()?.files("admin"))?;
     cluster.create_pool("blue", "10.2.0.0/16").await?;
     let end = Instant::now() + Duration::from_secs(3);
     let mut made = 0;
@@ -122,7 +113,12 @@ async fn a_client_that_is_no_longer_trusted_is_disconnected() -> Result<()> {
     let all = quorate_testbed::allocated::addresses(cluster.client()).await?;
     ensure!(all.len() == made, "{} of {made}", all.len());
 
-    replace(&shared, own)?;
+    cluster.agreement().await?;
+    Ok(())
+}
+
+/// Waits until a client that has a connection is no longer served, and checks that the others are.
+async fn ends(cluster: &Cluster, client: &Client) -> Result<()> {
     until("the connection to end", PATIENCE, async || {
         let again = client.ping(v1::PingRequest::default(), BUDGET).await;
         ensure!(again.is_err(), "it is still served");
@@ -130,8 +126,33 @@ async fn a_client_that_is_no_longer_trusted_is_disconnected() -> Result<()> {
     })
     .await?;
     cluster.client().ping(v1::PingRequest::default(), BUDGET).await?;
-    cluster.agreement().await?;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_ends_when_its_authority_is_removed() -> Result<()> {
+    let (cluster, new) = (secure(1, true).await?, Authority::new());
+    let (shared, own) = (cluster.replica_files(0)?.ca, cluster.authority()?.pem.as_str());
+    replace(&shared, &[own, &new.pem].concat())?;
+    let files = new.issue("quorate://admin/otto", "otto")?;
+    replace(&files.ca, &[own, &new.pem].concat())?;
+    let client = connect(cluster.endpoints(), &files)?;
+    let ping = async || client.ping(v1::PingRequest::default(), BUDGET).await.map(drop);
+    until("the new CA to be trusted", PATIENCE, ping).await?;
+    replace(&shared, own)?;
+    ends(&cluster, &client).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_ends_when_its_certificate_expires() -> Result<()> {
+    let cluster = secure(1, true).await?;
+    let authority = cluster.authority()?;
+    let files = authority.issue("quorate://admin/otto", "otto")?;
+    let leaf = Leaf { uris: &["quorate://admin/otto"], valid: (-60, 8), ..Leaf::default() };
+    files.replace(&authority.sign(&leaf))?;
+    let client = connect(cluster.endpoints(), &files)?;
+    client.ping(v1::PingRequest::default(), BUDGET).await?;
+    ends(&cluster, &client).await
 }
 
 /// Its agent keeps a connection, and the ADDs of the node use it.
