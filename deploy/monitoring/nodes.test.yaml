@@ -85,18 +85,18 @@ tests:
   - name: two pods have one address
     interval: 1m
     input_series:
-      - series: 'quorate_duplicate_address_pods{instance="0", space="default", address="10.0.0.7", pods="shop/a on n1, shop/b on n2"}'
+      - series: 'quorate_duplicate_address_pods{instance="0", space="default", address="10.0.0.7"}'
         values: _x5 2x14 stale
-      - series: 'quorate_duplicate_address_pods{instance="1", space="default", address="10.0.0.7", pods="shop/a on n1, shop/b on n2"}'
+      - series: 'quorate_duplicate_address_pods{instance="1", space="default", address="10.0.0.7"}'
         values: _x22 2x7 stale
     alert_rule_test:
       - { alertname: QuorateDuplicateAddress, eval_time: 9m, exp_alerts: [] }
       - alertname: QuorateDuplicateAddress
         eval_time: 10m
         exp_alerts: &duplicate-address
-          - exp_labels: { severity: critical, space: default, address: 10.0.0.7, pods: "shop/a on n1, shop/b on n2" }
+          - exp_labels: { severity: critical, space: default, address: 10.0.0.7 }
             exp_annotations:
-              summary: "Several running pods have the address 10.0.0.7: shop/a on n1, shop/b on n2. Delete the last one, unless it is only in the backup."
+              summary: "Several running pods have the address 10.0.0.7. `quoratectl doctor` names the pod to delete."
               runbook: docs/operate/alerts-nodes.md#quorateduplicateaddress
       - { alertname: QuorateDuplicateAddress, eval_time: 21m, exp_alerts: *duplicate-address }
       - { alertname: QuorateDuplicateAddress, eval_time: 25m, exp_alerts: *duplicate-address }
@@ -105,7 +105,7 @@ tests:
   - name: a new leader counts a stopped owner for 75 seconds
     interval: 15s
     input_series:
-      - series: 'quorate_duplicate_address_pods{instance="1", space="default", address="10.0.0.7", pods="shop/a on n1, shop/b on n2"}'
+      - series: 'quorate_duplicate_address_pods{instance="1", space="default", address="10.0.0.7"}'
         values: _x80 2x5 stale
     alert_rule_test:
       - { alertname: QuorateDuplicateAddress, eval_time: 21m, exp_alerts: [] }

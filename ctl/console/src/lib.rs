@@ -39,6 +39,8 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::session::Session;
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::guard::Door;
+
 /// Most connections at a time. Each has one request.
 const MAX_CONNECTIONS: usize = 128;
 /// Most time for a connection, beyond that of the calls to the cluster.
@@ -55,9 +57,11 @@ impl PartError for CannotListen {}
 /// A console that listens for a browser.
 pub struct Console {
     listener: TcpListener,
-    root: String,
+    door: Door,
     /// The address of its first page.
     pub url: String,
+    /// An address that leads there once. It is for the arguments of a browser, which other users can read.
+    pub ticket_url: String,
 }
 
 impl Console {
@@ -66,10 +70,10 @@ impl Console {
         parts::CONNECTION.get_or_init(|| options.connection());
         let listener =
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(CannotListen)?;
-        // Other users of this machine can reach the port too, and must not read with the operator's certificate.
-        let root = format!("/{:032x}/", rand::random::<u128>());
-        let url = format!("http://{}{root}", listener.local_addr().map_err(CannotListen)?);
-        Ok(Console { listener, root, url })
+        let (address, door) = (listener.local_addr().map_err(CannotListen)?, Door::new());
+        let [url, ticket_url] =
+            [&door.root, &door.ticket].map(|path| format!("http://{address}{path}"));
+        Ok(Console { listener, door, url, ticket_url })
     }
 
     /// Answers requests for ever.
@@ -77,7 +81,7 @@ impl Console {
         let connections = stream::repeat(()).then(|()| self.listener.accept());
         let served =
             connections.for_each_concurrent(MAX_CONNECTIONS, async |accepted| match accepted {
-                Ok((connection, _)) => serve(session, &self.root, connection).await,
+                Ok((connection, _)) => serve(session, &self.door, connection).await,
                 // Too many open files, for example: that ends when other connections do.
                 Err(_) => tokio::time::sleep(Duration::from_secs(1)).await,
             });
@@ -85,9 +89,9 @@ impl Console {
     }
 }
 
-async fn serve(session: &Session, root: &str, connection: TcpStream) {
+async fn serve(session: &Session, door: &Door, connection: TcpStream) {
     let service = service_fn(|request| async move {
-        Ok::<_, Infallible>(Box::pin(route::answer(session, root, request.into_parts().0)).await)
+        Ok::<_, Infallible>(Box::pin(route::answer(session, door, request.into_parts().0)).await)
     });
     let served = http1::Builder::new()
         .keep_alive(false)

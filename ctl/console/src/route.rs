@@ -11,6 +11,7 @@ use quorate_ctl_core::error::Result;
 use quorate_ctl_core::session::Session;
 use quorate_proto::v1::{self, Consistency};
 
+use crate::guard::{Admitted, Door};
 use crate::link::Query;
 use crate::page::Page;
 use crate::search::{self, Found};
@@ -22,18 +23,22 @@ const TEXT: &str = "text/plain; charset=utf-8";
 
 type Body = Full<Bytes>;
 
-pub(crate) async fn answer(session: &Session, root: &str, request: Parts) -> Response<Body> {
+pub(crate) async fn answer(session: &Session, door: &Door, request: Parts) -> Response<Body> {
     let file = |kind, text: &str| respond(StatusCode::OK, kind, text.to_owned());
     let query = Query::parse(request.uri.query().unwrap_or_default());
-    match guard::admit(&request, root) {
-        Err((status, why)) => respond(status, TEXT, format!("{why}\n")),
-        Ok("console.css") => file("text/css; charset=utf-8", include_str!("console.css")),
-        Ok("console.js") => file("text/javascript; charset=utf-8", include_str!("console.js")),
-        Ok("icon.svg") => file("image/svg+xml", include_str!("icon.svg")),
-        Ok(path) if path.contains('/') => {
+    let path = match guard::admit(&request, door) {
+        Err((status, why)) => return respond(status, TEXT, format!("{why}\n")),
+        Ok(Admitted::Root) => return redirect(&door.root),
+        Ok(Admitted::Path(path)) => path,
+    };
+    match path {
+        "console.css" => file("text/css; charset=utf-8", include_str!("console.css")),
+        "console.js" => file("text/javascript; charset=utf-8", include_str!("console.js")),
+        "icon.svg" => file("image/svg+xml", include_str!("icon.svg")),
+        path if path.contains('/') => {
             respond(StatusCode::NOT_FOUND, TEXT, "No such page.\n".to_owned())
         }
-        Ok("picture") => match manual::picture(&query) {
+        "picture" => match manual::picture(&query) {
             Some((kind, content)) => {
                 let mut response = respond(StatusCode::OK, kind, content);
                 response.headers_mut().insert(
@@ -44,9 +49,9 @@ pub(crate) async fn answer(session: &Session, root: &str, request: Parts) -> Res
             }
             None => html(Page::not_found()),
         },
-        Ok("manual") => html(manual::page(&query)),
-        Ok("") => html(overview::page(session, &query).await),
-        Ok(path) => {
+        "manual" => html(manual::page(&query)),
+        "" => html(overview::page(session, &query).await),
+        path => {
             screen(session, path, &query).await.unwrap_or_else(|error| html(Page::of_error(&error)))
         }
     }
@@ -63,13 +68,7 @@ async fn screen(session: &Session, path: &str, query: &Query) -> Result<Response
         "live" => live::page(session, query).await?,
         "search" => match search::find(session, query.get("q")).await? {
             Found::Several(page) => page,
-            Found::One(link) => {
-                let mut response = respond(StatusCode::SEE_OTHER, TEXT, String::new());
-                response
-                    .headers_mut()
-                    .extend(link.parse().map(|to: HeaderValue| (http::header::LOCATION, to)));
-                return Ok(response);
-            }
+            Found::One(link) => return Ok(redirect(&link)),
         },
         _ => Page::not_found(),
     };
@@ -85,6 +84,12 @@ async fn with_or_without_leader(session: &Session) -> Session {
         session.consistency = Consistency::Stale.into();
     }
     session
+}
+
+fn redirect(to: &str) -> Response<Body> {
+    let mut response = respond(StatusCode::SEE_OTHER, TEXT, String::new());
+    response.headers_mut().extend(to.parse().map(|to: HeaderValue| (http::header::LOCATION, to)));
+    response
 }
 
 fn html(page: Page) -> Response<Body> {

@@ -36,7 +36,7 @@ impl Verb for Console {
         output::write(session.output, &Message(console.url.clone()))?;
         print_note("The console is at this address until you press Ctrl-C.");
         if !self.no_browser
-            && let Err(error) = open_browser(&console.url)
+            && let Err(error) = open_browser(&console.ticket_url)
         {
             print_note(&format!(
                 "note: cannot start a browser ({error}): open the address yourself"

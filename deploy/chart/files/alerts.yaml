@@ -234,12 +234,12 @@ groups:
       # A new leader also counts stopped owners, until their agents report. That minute and the three of
       # `last_over_time` are less than `for`.
       - alert: QuorateDuplicateAddress
-        expr: max by (namespace, space, address, pods) (last_over_time(quorate_duplicate_address_pods[3m])) > 1
+        expr: max by (namespace, space, address) (last_over_time(quorate_duplicate_address_pods[3m])) > 1
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "Several running pods have the address {{ $labels.address }}: {{ $labels.pods }}. Delete the last one, unless it is only in the backup."
+          summary: "Several running pods have the address {{ $labels.address }}. `quoratectl doctor` names the pod to delete."
           runbook: docs/operate/alerts-nodes.md#quorateduplicateaddress
 
       # A ledger always differs from a cluster of another incarnation, which the next alert reports.

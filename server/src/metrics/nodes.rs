@@ -4,7 +4,7 @@ use std::fmt;
 
 use prometheus_client::encoding::DescriptorEncoder;
 use quorate_proto::limits::MAX_NODES;
-use quorate_proto::v1::{AddressUser, AgentInfo, AgentStatus, ListAgentsRequest};
+use quorate_proto::v1::{AgentInfo, AgentStatus, ListAgentsRequest};
 
 use super::gauges;
 use crate::api::Edge;
@@ -92,13 +92,9 @@ fn encode_duplicates(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
     gauges(encoder, "duplicate_addresses", "Addresses that several running pods have", count)?;
     let named =
         found.iter().flat_map(|(listed, _)| listed.iter().take(MAX_NAMED)).filter_map(|one| {
-            let (first, pods) =
-                (one.users.first()?, Vec::from_iter(one.users.iter().map(with_doubt)));
-            let labels = vec![
-                ("space", first.space.clone()),
-                ("address", first.address.clone()),
-                ("pods", pods.join(", ")),
-            ];
+            // Anybody can read the metrics, so they name no pod.
+            let first = one.users.first()?;
+            let labels = vec![("space", first.space.clone()), ("address", first.address.clone())];
             Some((labels, one.users.len() as u64))
         });
     gauges(
@@ -107,22 +103,6 @@ fn encode_duplicates(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
         "Running pods that have one address, for the first 20 addresses",
         named,
     )
-}
-
-fn with_doubt(one: &AddressUser) -> String {
-    user(one) + if one.only_in_backup { " (only in the backup)" } else { "" }
-}
-
-/// `NAMESPACE/POD on NODE`, or the container if there is no pod.
-fn user(user: &AddressUser) -> String {
-    let (pod, attachment) =
-        (user.pod.clone().unwrap_or_default(), user.attachment.clone().unwrap_or_default());
-    let who = if pod.name.is_empty() {
-        attachment.container_id
-    } else {
-        format!("{}/{}", pod.namespace, pod.name)
-    };
-    format!("{who} on {}", attachment.node.unwrap_or_default().name)
 }
 
 /// Reads in pages, so that allocations go on in between.

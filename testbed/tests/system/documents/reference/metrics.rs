@@ -10,7 +10,7 @@ use quorate_testbed::worker::Worker;
 /// The metrics that have a series only after a rare event.
 const LABELS: &[(&str, &str)] = &[
     ("quorate_allocation_last_failure_timestamp_seconds", "pool reason space"),
-    ("quorate_duplicate_address_pods", "address pods space"),
+    ("quorate_duplicate_address_pods", "address space"),
     ("quorate_kubernetes_controller_silent", "cluster"),
     ("quorate_kubernetes_unready_objects", "cluster"),
     ("quorate_node_deleted", "cluster node"),

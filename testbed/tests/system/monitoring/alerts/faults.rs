@@ -266,27 +266,28 @@ pub(crate) async fn the_address_of_a_running_pod_is_given_again(
     fs::remove_dir_all(quorate.node.state().join("users"))?;
     let args = "IP=10.9.0.1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web";
     quorate.call_with("ADD", 1, args)?.succeeded()?;
-    quorate.record_two_leaders(|now| names_both(now, "shop/web on worker")).await
+    quorate.record_two_leaders(shows_the_duplicate).await
 }
 
-/// Both pods are owners. The name of the second one needs escapes in a label.
+/// Both pods are owners.
 pub(crate) async fn another_plugin_gives_an_address_in_use(
     quorate: &mut Installation,
 ) -> Result<()> {
-    let pod = Some(requests::pod("shop", "w\"}b"));
+    let pod = Some(requests::pod("shop", "web"));
     let foreign =
         requests::foreign(requests::attachment(NODE, "blue", "foreign"), pod, "10.9.0.1/28");
     let request = requests::handover("10.9.0.0/28", &[]);
     quorate.cluster.client().set_handover(request, PATIENCE).await?;
     let request = v1::ImportRequest { attachments: vec![foreign], dry_run: false };
     quorate.cluster.client().import(request, PATIENCE).await?;
-    quorate.record_two_leaders(|now| names_both(now, r#"shop/w\"}b on worker"#)).await
+    quorate.record_two_leaders(shows_the_duplicate).await
 }
 
-/// Whether there is one duplicate: of the installation's pod and this one.
-fn names_both(now: &Scrape, other: &str) -> bool {
-    let names = [r#"address="10.9.0.1""#, "pod-0 on worker", other];
-    now.sum("duplicate_addresses") == 1.0 && now.has_labels("duplicate_address_pods", &names)
+/// Whether there is one duplicate, and no label names the installation's pod.
+fn shows_the_duplicate(now: &Scrape) -> bool {
+    now.sum("duplicate_addresses") == 1.0
+        && now.has_labels("duplicate_address_pods", &[r#"address="10.9.0.1""#])
+        && !now.has_labels("duplicate_address_pods", &["pod-0"])
 }
 
 pub(crate) async fn the_cluster_is_replaced(quorate: &mut Installation) -> Result<()> {
