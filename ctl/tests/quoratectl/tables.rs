@@ -87,6 +87,8 @@ async fn the_lists_of_quoratectl_are_read_back() {
 async fn a_mistake_in_a_table_is_named_briefly() {
     let many = "address\n".to_owned() + &"10.0.0.5\n".repeat(20_001);
     let long = format!("address\n{}", "x".repeat(4_000));
+    let wide = format!("address,note\n10.0.0.1{}", ",".repeat(15 << 20));
+    let gap = format!("address\n10.0.0.1{}10.0.0.2\n", "\n".repeat(2 << 20));
     for (file, cause) in [
         ("10.0.0.5,printer\n", "no row names its columns"),
         (
@@ -100,6 +102,11 @@ async fn a_mistake_in_a_table_is_named_briefly() {
         ("PK\u{3}\u{4}", "save it as CSV"),
         (&many, "at most 20000 reservations"),
         (&long, "line 2: invalid value"),
+        (&wide, "line 2 has more than 1048576 bytes"),
+        (&gap, "has more than 1048576 bytes"),
+        ("IP,VRF\n10.0.0.5,Global\n10.0.0.6,lab\n", "line 3 has \"lab\" in the column \"VRF\""),
+        ("IP,Spaces\n10.0.0.6,lab\n", "name the column `space`"),
+        ("Start,To\n10.0.0.5,10.0.0.9\n", "name the column `last`"),
         (&"some text\n".repeat(1_000), "shows an example"),
     ] {
         let ended = run("apply -f FILE", file.as_bytes()).await.assert_exit(1, &[cause]);
@@ -107,4 +114,19 @@ async fn a_mistake_in_a_table_is_named_briefly() {
     }
     let ended = run("apply -f FILE --dry-run", b"address,idenity\n10.0.0.5,shop/db-0\n").await;
     assert!(ended.stderr.contains("are ignored: idenity"), "{ended:?}");
+}
+
+#[tokio::test]
+async fn the_advice_for_a_column_that_is_not_read_works() {
+    let spaces = sent("IP,space\n10.0.0.5,\n10.0.0.6,lab\n").await;
+    assert_eq!(spaces, ["|10.0.0.5|10.0.0.5||", "lab|10.0.0.6|10.0.0.6||"]);
+    assert_eq!(sent("Start,last\n10.0.0.5,10.0.0.9\n").await, ["|10.0.0.5|10.0.0.9||"]);
+}
+
+#[tokio::test]
+async fn a_limit_without_a_value_does_not_open_a_pool() {
+    for key in ["nodes", "namespaces", "nodeLabels", "nodeSelector", "perNode"] {
+        let file = format!("version: 1\npools:\n- name: a\n  cidr: 10.0.0.0/24\n  {key}:\n");
+        run("apply -f FILE", file.as_bytes()).await.assert_exit(1, &["has no value"]);
+    }
 }

@@ -329,6 +329,7 @@ spec:
                   maxLength: 4096
                   type: string
                 maxItems: 256
+                nullable: true
                 type: array
               nodeLabels:
                 additionalProperties:
@@ -337,12 +338,14 @@ spec:
                   type: string
                 description: Only for pods on nodes that have all these labels.
                 maxProperties: 32
+                nullable: true
                 type: object
                 x-kubernetes-validations:
                 - message: "a label has no value: write one, or \"\" for an empty one"
                   rule: self.all(key, type(self[key]) == string)
               nodeSelector:
                 description: Only for pods on nodes whose labels exist, or have one of several values.
+                nullable: true
                 properties:
                   matchExpressions:
                     description: A node must meet all of these.
@@ -441,6 +444,7 @@ spec:
                   maxLength: 4096
                   type: string
                 maxItems: 256
+                nullable: true
                 type: array
               order:
                 description: "Which free address is assigned next: the lowest, which is the default, or the one after the last."
@@ -450,6 +454,7 @@ spec:
                 type: string
               perNode:
                 description: Give each node a subnet of this pool.
+                nullable: true
                 properties:
                   assign:
                     description: Give a node a free subnet with its first pod, which is the default. If false, each subnet must be declared.

@@ -19,7 +19,7 @@ use serde::de::IgnoredAny;
 use crate::parse::{self, Exclusion};
 use placement::{Labels, Namespace, PerNodeEntry, Priority};
 use selector::Selector;
-use values::{Advice, Given, Parsed, Scalar, Several, Short, text_with_rule, value, values};
+use values::{Advice, Given, Parsed, Scalar, Several, Short, limit, text_with_rule, value, values};
 
 /// The settings of a pool. One that is left out gets its default, except `disabled`.
 #[derive(Deserialize, JsonSchema)]
@@ -61,18 +61,28 @@ pub struct PoolEntry {
     /// A name by which networks ask for several pools at once. If it is that of a pool with perNode, this is a subnet of it.
     group: Given<String>,
     /// Only for pods on these nodes, each as NODE or CLUSTER/NODE. A subnet needs CLUSTER/NODE.
+    #[serde(default, deserialize_with = "limit")]
+    #[schemars(extend("nullable" = true))]
     nodes: Several<v1::Node>,
     /// Only for pods on nodes that have all these labels.
+    #[serde(default, deserialize_with = "limit")]
+    #[schemars(extend("nullable" = true))]
     node_labels: Option<Labels>,
     /// Only for pods on nodes whose labels exist, or have one of several values.
+    #[serde(default, deserialize_with = "limit")]
+    #[schemars(extend("nullable" = true))]
     node_selector: Option<Selector>,
     /// Only for pods in these namespaces, each as NAMESPACE or CLUSTER/NAMESPACE.
+    #[serde(default, deserialize_with = "limit")]
+    #[schemars(extend("nullable" = true))]
     namespaces: Several<Namespace>,
     /// The pools of a group with a higher priority are tried first. Default: 0.
     priority: Given<Priority>,
     /// For the old network of a pool that has moved: the name of that pool. The move sets it.
     former_name: Given<String>,
     /// Give each node a subnet of this pool.
+    #[serde(default, deserialize_with = "limit")]
+    #[schemars(extend("nullable" = true))]
     per_node: Option<PerNodeEntry>,
     // The other keys of `pool show`. Counts must be numbers: `cooling: 5m` must not pass for a setting.
     #[schemars(skip)]

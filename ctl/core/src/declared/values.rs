@@ -54,6 +54,15 @@ pub(super) type Given<T> = Option<Parsed<T>>;
 
 pub(super) type Several<T> = Option<Short<Parsed<T>>>;
 
+/// Reads a key that limits a pool to some pods. Without a value, as from a template with an empty list, it would open the
+/// pool to all.
+pub(super) fn limit<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    let problem = "a key that limits the pool has no value: write one, or remove the key to open the pool to all";
+    Option::deserialize(deserializer)?.map(Some).ok_or_else(|| de::Error::custom(problem))
+}
+
 pub(super) fn value<T: Default>(given: Given<T>) -> T {
     given.map(|given| given.0).unwrap_or_default()
 }

@@ -1,11 +1,13 @@
 //! Reads reservations from CSV, as spreadsheets, NetBox and `reservation list` write it.
 
 use std::cmp::Reverse;
+use std::io::Read;
 
-use csv::{ReaderBuilder, StringRecord, Trim};
+use csv::{Reader, ReaderBuilder, StringRecord, Trim};
 use quorate_ctl_core::declared;
 use quorate_ctl_core::output::restored;
 use quorate_ctl_core::parse::{self, ParseError};
+use quorate_netconf::config::spelling;
 use quorate_proto::limits::MAX_TEXT_BYTES;
 use quorate_proto::v1;
 use quorate_text::words::{excerpt, some_of};
@@ -18,6 +20,8 @@ const SEPARATORS: [u8; 4] = *b",;\t|";
 const MAX_TITLE_LINES: usize = 30;
 /// Most bytes of that row.
 const MAX_HEADER_BYTES: usize = 16 << 10;
+/// Most bytes of any other row. Each of its cells takes memory, even an empty one.
+const MAX_ROW_BYTES: u64 = 1 << 20;
 /// Most characters of a cell in a message.
 const SHOWN: usize = 50;
 // The names of each column, in lower case and without blanks and dashes.
@@ -36,6 +40,8 @@ const FIRST: &[&str] = &[
 ];
 const LAST: &[&str] = &["last", "lastaddress", "end", "endaddress", "endip", "lastip"];
 const SPACE: &[&str] = &["space"];
+/// Columns that may be about the address space. Quorate cannot know which space they mean.
+const LIKE_SPACE: [&str; 4] = ["space", "addressspace", "networkname", "vrf"];
 const IDENTITY: &[&str] = &["identity", "for"];
 /// The first of these that is not empty counts.
 const NOTE: &[&str] =
@@ -60,6 +66,18 @@ pub(super) enum Problem {
     Quote(u64),
     #[error("line {0} has a cell of more than {MAX_TEXT_BYTES} bytes")]
     Long(u64),
+    #[error("line {0} has more than {MAX_ROW_BYTES} bytes")]
+    Wide(u64),
+    #[error(
+        "line {0} has {2:?} in the column {1:?}, which Quorate does not read. If that is an address space, name the column \
+         `space`, and empty its cells for the default space. If not, remove the column"
+    )]
+    MayBeSpace(u64, String, String),
+    #[error(
+        "line {0} has an address in the column {1:?}, which Quorate does not read. If it ends a range, name the column \
+         `last`. If not, remove the column"
+    )]
+    MayBeLast(u64, String),
     #[error(transparent)]
     Excess(#[from] Excess),
     #[error(transparent)]
@@ -78,10 +96,10 @@ pub(super) struct Table<'a> {
     names: Vec<String>,
 }
 
-fn records(text: &str, separator: u8) -> impl Iterator<Item = csv::Result<StringRecord>> {
+fn reader<R: Read>(input: R, separator: u8) -> Reader<R> {
     let mut options = ReaderBuilder::new();
     options.has_headers(false).flexible(true).trim(Trim::All).delimiter(separator);
-    options.from_reader(text.as_bytes()).into_records()
+    options.from_reader(input)
 }
 
 impl<'a> Table<'a> {
@@ -94,7 +112,8 @@ impl<'a> Table<'a> {
             lines.take_while(|line| line.len() <= MAX_HEADER_BYTES && !form::begins_yaml(line))
         {
             let (after, lines) = (&rest[line.len()..], skipped + u64::from(line.ends_with('\n')));
-            let readings = SEPARATORS.map(|by| Some((records(line, by).next()?.ok()?, by)));
+            let readings = SEPARATORS
+                .map(|by| Some((reader(line.as_bytes(), by).records().next()?.ok()?, by)));
             let mut readings: Vec<_> = readings.into_iter().flatten().collect();
             readings.retain(|(cells, _)| !cells[0].starts_with('#') || cells[0].len() == 1);
             readings.sort_by_key(|(cells, _)| Reverse(cells.len()));
@@ -137,9 +156,8 @@ impl<'a> Table<'a> {
 
     /// The titles of the columns that are not read, if there are any.
     pub(super) fn ignored_columns(&self) -> Option<String> {
-        let known = [FIRST, LAST, SPACE, IDENTITY, NOTE, &[""]].concat();
         let all = self.header.iter().zip(&self.names);
-        let ignored = all.filter(|(_, name)| !known.contains(&name.as_str()));
+        let ignored = all.filter(|(_, name)| !name.is_empty() && !is_read(name));
         let titles: Vec<_> = ignored.map(|(title, _)| excerpt(title, SHOWN)).collect();
         (!titles.is_empty()).then(|| some_of(&titles))
     }
@@ -150,8 +168,14 @@ impl<'a> Table<'a> {
         let position = |note| self.names.iter().position(|name| name == note);
         let notes: Vec<_> = NOTE.iter().map(position).collect();
         let mut declared = Declared::default();
-        for row in records(self.rows, self.separator) {
-            let row = row?;
+        let (mut rows, mut row) =
+            (reader(self.rows.as_bytes().take(MAX_ROW_BYTES), self.separator), StringRecord::new());
+        let doubtful = self.doubtful_columns();
+        while rows.read_record(&mut row)? {
+            if rows.get_ref().limit() == 0 {
+                return Err(Problem::Wide(self.line_of(&row)));
+            }
+            rows.get_mut().set_limit(MAX_ROW_BYTES);
             let is_comment =
                 row[0].starts_with('#') && row.iter().all(|it| parse::range(it).is_err());
             if row.as_slice().is_empty() || is_comment {
@@ -159,6 +183,7 @@ impl<'a> Table<'a> {
             }
             let line = self.line_of(&row);
             self.check(&row, line)?;
+            doubtful.iter().try_for_each(|column| self.check_unread(&row, line, *column))?;
             let cell =
                 |column: Option<usize>| column.and_then(|at| row.get(at)).map_or("", text_of);
             let [first, last] = columns.map(cell);
@@ -176,7 +201,44 @@ impl<'a> Table<'a> {
                 ..declared::reservation(range, last.0)
             })?;
         }
+        // Empty lines are no row, so the loop cannot notice that they have used up the limit.
+        if rows.get_ref().limit() == 0 {
+            return Err(Problem::Wide(self.line_of(&row)));
+        }
         Ok(declared)
+    }
+
+    /// The columns that are not read, although they seem to stand for `space` or `last`, which the table lacks.
+    fn doubtful_columns(&self) -> Vec<(usize, Meant)> {
+        let lacks = |names: &[&str]| !self.names.iter().any(|name| names.contains(&&**name));
+        let meant = |name: &str| {
+            if lacks(SPACE) && spelling::meant(name, LIKE_SPACE).is_some() {
+                return Some(Meant::Space);
+            }
+            let like_last = LAST.iter().copied().chain(["to", "until", "stop"]);
+            (lacks(LAST) && spelling::meant(name, like_last).is_some()).then_some(Meant::Last)
+        };
+        let unread = self.names.iter().enumerate().filter(|(_, name)| !is_read(name));
+        unread.filter_map(|(at, name)| Some((at, meant(name)?))).collect()
+    }
+
+    /// Refuses a row that would reserve other addresses if such a column were read.
+    fn check_unread(
+        &self,
+        row: &StringRecord,
+        line: u64,
+        (at, meant): (usize, Meant),
+    ) -> Result<(), Problem> {
+        let (title, cell) = (|| excerpt(&self.header[at], SHOWN), row.get(at).map_or("", text_of));
+        // NetBox writes `Global` for an address without a VRF.
+        let is_default = ["", "global", "default"].iter().any(|it| cell.eq_ignore_ascii_case(it));
+        match meant {
+            Meant::Space if !is_default => {
+                Err(Problem::MayBeSpace(line, title(), excerpt(cell, SHOWN)))
+            }
+            Meant::Last if parse::range(cell).is_ok() => Err(Problem::MayBeLast(line, title())),
+            Meant::Space | Meant::Last => Ok(()),
+        }
     }
 
     /// The number of the line in which a row starts. The parser's position is before the line ends above it.
@@ -205,6 +267,17 @@ impl<'a> Table<'a> {
             Ok(())
         }
     }
+}
+
+/// What a column that is not read may stand for.
+#[derive(Clone, Copy)]
+enum Meant {
+    Space,
+    Last,
+}
+
+fn is_read(column: &str) -> bool {
+    [FIRST, LAST, SPACE, IDENTITY, NOTE].iter().any(|names| names.contains(&column))
 }
 
 /// A dash stands for nothing.

@@ -4,9 +4,12 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use quorate_ctl_core::error::Result;
+use quorate_ctl_core::error::{PartError, Result};
 use quorate_ctl_core::parse::{self, OrNone};
+use quorate_netconf::addresses::AddressSet;
+use quorate_netconf::config::address::parse_cidr_or_ip;
 use quorate_proto::v1;
+use quorate_text::words::some_of;
 
 use super::placement::PlacementFields;
 
@@ -79,8 +82,26 @@ impl PoolFields {
         *self == PoolFields::default()
     }
 
-    /// Applies the given settings to a pool's definition.
+    /// Applies the given settings to a pool's definition. A list must not open addresses that the old one has kept back,
+    /// unless it also has the empty value.
     pub(crate) fn apply(self, spec: &mut v1::PoolSpec) -> Result<()> {
+        let old_lists = [
+            ("--exclude", self.exclude.iter().any(|it| it.0.is_empty()), spec.exclude.clone()),
+            ("--route", self.route.iter().any(|it| it.0.is_none()), next_hops(spec)),
+        ];
+        let was_kept = kept_back(spec);
+        self.set(spec)?;
+        let opened = was_kept.without(&kept_back(spec)).within(&addresses([&spec.cidr]));
+        for (flag, is_cleared, mut lost) in old_lists {
+            lost.retain(|it| !is_cleared && !addresses([it]).within(&opened).is_empty());
+            if !lost.is_empty() {
+                return Err(Opens { flag, lost: some_of(&lost) }.into());
+            }
+        }
+        Ok(())
+    }
+
+    fn set(self, spec: &mut v1::PoolSpec) -> Result<()> {
         set_address(&mut spec.first, self.first);
         set_address(&mut spec.last, self.last);
         set_address(&mut spec.gateway, self.gateway);
@@ -114,6 +135,31 @@ impl PoolFields {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "nothing was changed: {flag} replaces the whole list, so pods would get {lost}. Repeat the entries that should stay, \
+     or add {flag} '' to drop them"
+)]
+struct Opens {
+    flag: &'static str,
+    lost: String,
+}
+
+impl PartError for Opens {}
+
+fn addresses<'a>(texts: impl IntoIterator<Item = &'a String>) -> AddressSet {
+    AddressSet::of(texts.into_iter().filter_map(|text| parse_cidr_or_ip(text)))
+}
+
+fn next_hops(spec: &v1::PoolSpec) -> Vec<String> {
+    spec.routes.iter().map(|route| route.gw.clone()).collect()
+}
+
+/// The addresses that a pool's lists and its gateway name.
+fn kept_back(spec: &v1::PoolSpec) -> AddressSet {
+    addresses(spec.exclude.iter().chain(&next_hops(spec)).chain([&spec.gateway]))
+}
+
 fn set<T>(field: &mut T, given: Option<T>) {
     if let Some(value) = given {
         *field = value;
@@ -139,5 +185,48 @@ fn route(route: parse::Route) -> v1::Route {
         dst: route.dst.to_string(),
         gw: route.gw.map(text).unwrap_or_default(),
         ..v1::Route::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::{PoolFields, v1};
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        fields: PoolFields,
+    }
+
+    /// Changes a pool that excludes 10.0.0.0/28, and has a route through 10.0.0.99.
+    fn update(flags: &[&str]) -> Result<v1::PoolSpec, String> {
+        let mut spec = v1::PoolSpec { cidr: "10.0.0.0/24".into(), ..Default::default() };
+        for flags in [&["--exclude=10.0.0.0/28", "--route=10.9.0.0/16,10.0.0.99"], flags] {
+            let line = Line::parse_from(["update"].iter().chain(flags));
+            line.fields.apply(&mut spec).map_err(|error| error.to_string())?;
+        }
+        Ok(spec)
+    }
+
+    #[test]
+    fn a_list_opens_addresses_only_with_the_empty_value() {
+        for (flag, value, lost, old) in [
+            ("--exclude", "10.0.0.200", "10.0.0.0/28", "10.0.0.0/28"),
+            ("--exclude", "10.0.0.0/29", "10.0.0.0/28", "10.0.0.0/28"),
+            ("--route", "0.0.0.0/0", "10.0.0.99", "10.9.0.0/16,10.0.0.99"),
+        ] {
+            let refusal = update(&[flag, value]).unwrap_err();
+            assert!(refusal.contains(&format!("pods would get {lost}.")), "{refusal}");
+            update(&[flag, value, flag, old]).unwrap();
+            update(&[flag, value, flag, ""]).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_list_that_keeps_all_addresses_back_needs_nothing_more() {
+        assert_eq!(update(&["--exclude=10.0.0.0/27"]).unwrap().exclude, ["10.0.0.0/27"]);
+        update(&["--route=0.0.0.0/0", "--gateway=10.0.0.99"]).unwrap();
     }
 }

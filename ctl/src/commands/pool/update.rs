@@ -18,7 +18,9 @@ use crate::verb::Verb;
 /// Change settings of a pool
 ///
 /// Only the settings that you give change. A list that you give replaces the old list, and an empty value
-/// clears a setting. Space and name of a pool cannot change. Addresses in use keep their owners; a warning
+/// clears a setting. A list that would let pods get more addresses needs the empty value too.
+///
+/// Space and name of a pool cannot change. Addresses in use keep their owners; a warning
 /// names those that are outside the pool afterwards.
 ///
 /// If someone else changes the pool at the same moment, the command is refused. Look at the pool, and

@@ -116,7 +116,7 @@ impl Object {
         let applied = metadata.annotations.as_ref().and_then(|all| all.get(LAST_APPLIED));
         Object {
             kind,
-            declared: check_labels(&data["spec"], applied)
+            declared: check_limits(&data["spec"], applied)
                 .and_then(|()| declared(kind, &name, &data["spec"], status.declares.as_ref())),
             name,
             is_named: data["spec"]["name"].is_string(),
@@ -178,10 +178,17 @@ impl Object {
     }
 }
 
-/// Refuses a label that was written without a value. `kubectl apply` drops it, which would open the pool to other nodes.
-fn check_labels(spec: &Value, applied: Option<&String>) -> Result<(), String> {
+/// Refuses a limit or a label that was written without a value. `kubectl apply` drops it, which would open the pool to other pods.
+fn check_limits(spec: &Value, applied: Option<&String>) -> Result<(), String> {
     let applied: Value =
         applied.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+    for key in ["nodes", "nodeLabels", "nodeSelector", "namespaces", "perNode"] {
+        if applied["spec"].get(key).is_some_and(Value::is_null) && spec[key].is_null() {
+            return Err(format!(
+                "spec.{key} has no value: write one, or remove the key to open the pool to all"
+            ));
+        }
+    }
     for path in ["/nodeLabels", "/nodeSelector/matchLabels"] {
         let mut written =
             applied["spec"].pointer(path).and_then(Value::as_object).into_iter().flatten();
