@@ -118,11 +118,22 @@ impl Kubernetes {
 
     /// The namespace of the pod that this program runs in, or that of the kubeconfig if there is one.
     pub(crate) fn of_this_pod(options: &Options) -> Result<Kubernetes> {
-        let config = match kubeconfig::load(options)? {
-            Some(config) => config,
-            None => Config::incluster().map_err(|error| KubernetesError::config(&error))?,
-        };
+        Kubernetes::new(options, Kubernetes::config_of_this_pod(options)?)
+    }
+
+    /// The same for a caller that repeats failed requests itself. While the library repeats them, a throttled watch looks
+    /// healthy.
+    pub(crate) fn without_retries(options: &Options) -> Result<Kubernetes> {
+        let mut config = Kubernetes::config_of_this_pod(options)?;
+        config.default_retry = false;
         Kubernetes::new(options, config)
+    }
+
+    fn config_of_this_pod(options: &Options) -> Result<Config> {
+        match kubeconfig::load(options)? {
+            Some(config) => Ok(config),
+            None => Ok(Config::incluster().map_err(|error| KubernetesError::config(&error))?),
+        }
     }
 
     fn new(options: &Options, config: Config) -> Result<Kubernetes> {

@@ -153,7 +153,7 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
     if !(Duration::from_millis(100)..=Duration::from_secs(60)).contains(&settings.interval) {
         return Err(Error::Usage("--interval must be from 100ms to 1m"));
     }
-    let kubernetes = Kubernetes::of_this_pod(options)?;
+    let kubernetes = Kubernetes::without_retries(options)?;
     let session = connect(options, &kubernetes, &settings.cluster).await?;
     let address = settings.http_listen;
     let listener = TcpListener::bind(address).await;

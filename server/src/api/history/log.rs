@@ -64,12 +64,17 @@ pub(super) fn filter(message: Option<&v1::EventFilter>) -> Result<Filter, Malfor
 }
 
 /// The error for a request about a time or revision before the log.
-pub(super) fn trimmed(start: Start) -> Status {
+pub(super) fn trimmed(machine: &StateMachine, start: Start) -> Status {
     let revision = start.oldest.or(start.dropped).unwrap_or_default();
-    let message = format!(
-        "the log of changes begins at revision {revision}, and older changes were dropped. To keep more from now on, \
-         raise --history-limit and --history-days of the replicas"
-    );
+    // A backup of the settings has no log, so the time after it is lost too.
+    let next_ms = start.dropped_wall_ms + 1;
+    let why = if machine.lost_times(next_ms, next_ms).is_empty() {
+        "were dropped. To keep more from now on, raise --history-limit and --history-days of the replicas"
+    } else {
+        "were lost with the disks, before the cluster recovered"
+    };
+    let message =
+        format!("the log of changes begins at revision {revision}, and older changes {why}");
     let facts = vec![("revision", revision.to_string()), ("wall_ms", start.wall_ms.to_string())];
     status::with_metadata(Code::OutOfRange, Reason::LogTrimmed, &message, facts)
 }

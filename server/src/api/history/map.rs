@@ -49,7 +49,7 @@ impl Handler for v1::MapPoolRequest {
         let (cluster, map, start) = read.await?;
         let (cidr, counts, owners) = map?;
         if at_ms.is_some_and(|at_ms| !start.reaches(at_ms)) {
-            return Err(log::trimmed(start));
+            return Err(log::trimmed(&edge.replica.machine, start));
         }
         let blocks = counts.into_iter().zip(owners).map(|((now, subnets), owners)| {
             let past = || now.with_past_owners(owners.cidr, owners.count.try_into().unwrap_or(0));

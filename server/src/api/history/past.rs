@@ -45,7 +45,8 @@ pub(in crate::api) async fn add_past<RT: Runtime>(
     let since_ms =
         response.history.last().filter(|_| is_cut).map_or(start.dropped_wall_ms, |it| it.wall_ms);
     response.lost = edge.replica.machine.lost_times(since_ms, u64::MAX);
-    response.past = rewind.map(|rewind| rewind.finish(start)).transpose()?;
+    let trimmed = || log::trimmed(&edge.replica.machine, start);
+    response.past = rewind.map(|rewind| rewind.finish(start).ok_or_else(trimmed)).transpose()?;
     Ok(response)
 }
 
@@ -104,16 +105,13 @@ impl Rewind {
         self.has_arrived && self.owners.iter().all(|owner| owner.from_wall_ms != 0)
     }
 
-    fn finish(self, start: Start) -> Result<v1::PastOwners, Status> {
+    /// `None` if the log begins too late to tell.
+    fn finish(self, start: Start) -> Option<v1::PastOwners> {
         let Rewind { at_ms, owners, has_arrived } = self;
         let log_tells = has_arrived || start.reaches(at_ms);
         let state_tells = !owners.is_empty()
             && owners.iter().all(|owner| (1..=at_ms).contains(&owner.from_wall_ms));
-        if log_tells || state_tells {
-            Ok(v1::PastOwners { owners })
-        } else {
-            Err(log::trimmed(start))
-        }
+        (log_tells || state_tells).then_some(v1::PastOwners { owners })
     }
 }
 
@@ -146,8 +144,7 @@ mod tests {
             });
         }
         let dropped = (dropped_wall_ms > 0).then(Default::default);
-        let past =
-            rewind.finish(Start { oldest: None, wall_ms: 0, dropped, dropped_wall_ms }).ok()?;
+        let past = rewind.finish(Start { oldest: None, wall_ms: 0, dropped, dropped_wall_ms })?;
         let text = |owner: PastOwner| {
             let id = owner.attachment.unwrap().container_id;
             format!("{id} {}-{};", owner.from_wall_ms, owner.until_wall_ms)

@@ -124,7 +124,7 @@ impl<RT: Runtime> Watch<RT> {
 
     fn check_kept(&self, start: Start) -> Result<(), Status> {
         let has_gap = start.dropped.is_some_and(|dropped| Line::end_of(dropped) > self.sent);
-        if has_gap { Err(log::trimmed(start)) } else { Ok(()) }
+        if has_gap { Err(log::trimmed(&self.edge.replica.machine, start)) } else { Ok(()) }
     }
 }
 

@@ -25,7 +25,8 @@ pub(super) enum Notice {
     NoRunningPods,
     #[error(
         "the pods have no address in the network \"{network}\", but in \"{}\". Set the label {NETWORK} to the `name` from the \
-         network's CNI configuration, or to a profile for DRANET",
+         network's CNI configuration, or to a profile for DRANET. If that name is right, the network may have \
+         another address space: set the annotation {SPACE}",
         shown(&.found.join(", "))
     )]
     OtherNetwork { network: String, found: Vec<String> },
