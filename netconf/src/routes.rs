@@ -72,8 +72,8 @@ pub fn warnings(routes: &[Route], ips: &[Ip], bridge_is_gateway: bool) -> Vec<St
         }
         if let Some(table) = route.table.filter(|table| !BUILT_IN_TABLES.contains(table)) {
             warn(&format!(
-                "has table {table}, which needs DRANET, or CNI plugins 1.6.0 or later. Older ones put it into the main \
-                 table, where it can replace a route of the pod's first network"
+                "has table {table}, which needs DRANET, or CNI plugins 1.6.0 or later. With older ones, no pod \
+                 gets an address"
             ));
         }
         if route.mtu.or(route.advmss).is_some() {

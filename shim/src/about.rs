@@ -60,7 +60,7 @@ Keys of \"ipam\" that choose the addresses, one from each range or pool:
   identity                      the name for which a pod's addresses wait; \"\" if they must not wait
   liveMigration                 if true, the launcher pods of a KubeVirt VM share its addresses
   probe                         true or a wait in ms: probe in every ADD; false: never
-  strict                        refuse unknown keys instead of ignoring them with a warning
+  strict                        refuse all unknown keys, not only those about addresses
 Keys that are copied into the result:
   routes, dns, resolvConf, addresses (static ones, which are not reserved in the cluster)
 Keys that control the plugin:

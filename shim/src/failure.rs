@@ -12,6 +12,7 @@ use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::error::cut;
 use quorate_proto::limits::MAX_REMEDY_CHARS;
 use quorate_proto::reason::{CAUSE, Effect, IN_DOUBT, NO_POOL_FITS, Reason};
+use quorate_text::words::excerpt;
 
 use crate::breaker::ADD_BUDGET;
 
@@ -20,6 +21,8 @@ pub const LOST_DATA: &str =
     "the cluster has earlier addresses for this interface than the node, so it has lost data";
 /// Most characters of the pool names in a message, to leave room for reason and remedy in the first 120.
 const LABEL_CHARS: usize = 32;
+/// Most characters of the holder of an address. In its place, a node may get a command with an IPv6 address.
+const HOLDER_CHARS: usize = 100;
 
 /// An ADD failed. `pools` are those that it requested. `breaker_open_for` is how long calls will still be cut short
 /// if this one was (see [`crate::breaker`]).
@@ -207,7 +210,7 @@ fn details(error: &CallError) -> String {
             format!("{}/{} used, {} cooling", of("allocated"), of("capacity"), of("cooling"))
         }
         Reason::AddressTaken | Reason::GatewayInUse => {
-            format!("{} is held by {}", of("address"), cut(of("holder")))
+            format!("{} is held by {}", of("address"), excerpt(of("holder"), HOLDER_CHARS))
         }
         Reason::AddressIsGateway => format!(
             "{} is a gateway or next hop. If the pod is the router, run `quoratectl pool update --allocate-gateway`",

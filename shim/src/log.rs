@@ -42,7 +42,7 @@ pub fn warnings(network: &mut Network) {
     for remark in network.remarks.drain(..) {
         match remark.level {
             Level::Note => tracing::info!("{remark}"),
-            Level::Warning => tracing::warn!("{remark}"),
+            Level::Warning | Level::Ineffective => tracing::warn!("{remark}"),
         }
     }
 }

@@ -137,7 +137,8 @@ rows:
     ipam: {range: 10.2.0.0/24, gatway: 10.2.0.9}
     steps:
       - {run: ADD a, ipam: {strict: true}, code: 2, msg: [ipam.gatway, 10.2.0.9, remove], held: []}
-      - {run: ADD a, log: [ipam.gatway], ips: [10.2.0.1/24]}
+      - {run: ADD a, code: 7, msg: [ipam.gatway, 10.2.0.9, lenient], held: []}
+      - {run: ADD a, ipam: {lenient: true}, log: [ipam.gatway], ips: [10.2.0.1/24]}
   - id: B3
     shows: code 3 is never used, because a runtime need not call DEL after it; not even for an empty container id
     steps:
@@ -390,10 +391,11 @@ rows:
       - {run: ADD a, ips: [10.3.24.2/24], log: [ipam.foo]}
       - {run: ADD b, ipam: {strict: true}, code: 2, msg: [ipam.foo, bar], held: [10.3.24.2 a]}
   - id: C24.depth
-    shows: an unknown nested key is logged with a suggestion, even if unknown keys at the top are refused
+    shows: with `lenient`, an unknown nested key is logged with a suggestion, even if unknown keys at the top are refused
     version: 1.1.0
     ipam:
       strict: true
+      lenient: true
       range: 10.3.24.0/24
       routes: [{dst: 10.0.0.0/8, gateway: 10.3.24.9}]
       dns: {nameserver: [10.0.0.53]}
@@ -402,7 +404,7 @@ rows:
       - run: ADD a
         ips: [10.3.24.1/24, 192.0.2.1/24]
         log:
-          - 'ipam.routes[0].gateway="10.3.24.9" is an unknown field, and ignored: did you mean "gw"?'
+          - 'ipam.routes[0].gateway="10.3.24.9" is an unknown field: did you mean "gw"?'
           - 'did you mean "nameservers"?'
           - 'ipam.addresses[0].gatway="192.0.2.9"'
       - {run: validate, part: {warnings: 3, errors: 0}, log: ['did you mean "gw"?']}
@@ -468,7 +470,8 @@ rows:
       - run: ADD c
         ipam: {subnet: null, exclude: null, ranges: [[{subnet: 10.3.26.0/24, exclude: [10.3.26.0/27]}]]}
         ips: [10.3.26.32/24]
-      - {run: ADD d, ipam: {exclude: [nonsense, 10.3.26.0/26]}, ips: [10.3.26.64/24], log: [nonsense, ignored]}
+      - {run: ADD d, ipam: {exclude: [nonsense, 10.3.26.0/26]}, code: 7, msg: [nonsense]}
+      - {run: ADD d, ipam: {exclude: [nonsense, 10.3.26.0/26], lenient: true}, ips: [10.3.26.64/24], log: [nonsense]}
   - id: C27
     shows: the result has the prefix length of the subnet
     ipam: {subnet: 10.1.2.0/24}
@@ -680,10 +683,12 @@ rows:
     steps:
       - {run: ADD a, ips: ["fd47::2/64", 10.3.47.10/24]}
   - id: C47.slip
-    shows: a next hop under an unknown key is not returned, but is never assigned either
+    shows: a next hop under an unknown key is refused; with `lenient` it is not returned, but is never assigned either
     ipam: {range: 10.3.47.0/24, routes: [{dst: 10.0.0.0/8, gateway: 10.3.47.1}, {dst: 11.0.0.0/8, via: 10.3.47.2}]}
     steps:
+      - {run: ADD a, code: 7, msg: ['did you mean "gw"?'], held: []}
       - run: ADD a
+        ipam: {lenient: true}
         part: {ips: [{address: 10.3.47.3/24}], routes: [{dst: 10.0.0.0/8, gw: null}, {dst: 11.0.0.0/8, gw: null}]}
         log: ['did you mean "gw"?']
   - id: C47.elsewhere

@@ -209,10 +209,12 @@ rows:
       - {run: ADD a, ips: [10.0.0.1/24]}
       - {run: ADD b, args: IP=10.0.0.254, ips: [10.0.0.254/24]}
   - id: C23
-    shows: Quorate warns about bounds of host-local in addition to a range of whereabouts, and refuses them with `strict`
+    shows: Quorate refuses bounds of host-local beside a range of whereabouts, and only warns of them with `lenient`
     ipam: {range: 10.0.0.0/24, rangeStart: 10.0.0.9, rangeEnd: 10.0.0.19}
     steps:
+      - {run: ADD a, code: 7, msg: [is host-local], held: []}
       - run: ADD a
+        ipam: {lenient: true}
         ips: [10.0.0.1/24]
         log: [ipam.rangeStart, is host-local, ipam.rangeEnd]
       - {run: ADD b, ipam: {strict: true}, code: 2, msg: [ipam.range, '="10.0.0.'], held: [10.0.0.1 a]}
@@ -227,7 +229,9 @@ rows:
     shows: a range that is repeated in the format of host-local provides only one address, as in whereabouts
     ipam: {range: 10.0.0.0/24, subnet: 10.0.0.0/24, rangeStart: 10.0.0.9, gateway: 10.9.9.9}
     steps:
+      - {run: ADD a, code: 7, msg: [ipam.rangeStart=], held: []}
       - run: ADD a
+        ipam: {lenient: true}
         result: {cniVersion: 1.0.0, ips: [{address: 10.0.0.1/24, gateway: 10.9.9.9}]}
         log: [ipam.subnet=, ipam.range already names this range, ipam.rangeStart=]
       - {run: ADD b, ipam: {subnet: null, rangeStart: null, ranges: [[{subnet: 10.0.0.0/16}]]}, ips: [10.0.0.2/24]}
@@ -236,10 +240,11 @@ rows:
         ips: [10.1.0.2/24, 10.0.0.3/24]
         log: [ipam.subnet adds a second address]
   - id: C24
-    shows: an unknown key is logged with its value, and an error with `strict`
+    shows: an unknown key about addresses is an error, which `lenient` turns into a warning with its value
     ipam: {range: 10.0.0.0/24, gatway: 10.0.0.1}
     steps:
-      - {run: ADD a, ips: [10.0.0.1/24], log: ['ipam.gatway="10.0.0.1" is an unknown field']}
+      - {run: ADD a, code: 7, msg: ['ipam.gatway="10.0.0.1" is an unknown field'], held: []}
+      - {run: ADD a, ipam: {lenient: true}, ips: [10.0.0.1/24], log: ['ipam.gatway="10.0.0.1" is an unknown field']}
       - {run: ADD b, ipam: {strict: true}, code: 2, msg: ['ipam.gatway="10.0.0.1"']}
       - run: ADD b
         ipam: {gatway: null, strict: true, range: null, ipRanges: [{range: 10.0.0.0/24, rnge: x}]}
@@ -1165,10 +1170,11 @@ rows:
       - run: ADD b
         ipam: {ipRanges: [{range: 10.0.0.0/24}, {range: "fd00::/64", gateway: "fd00::2"}]}
         part: {ips: [{address: 10.0.0.2/24, gateway: 10.0.0.254}, {address: "fd00::3/64", gateway: "fd00::2"}]}
+      - {run: ADD c, ipam: {ipRanges: [{range: 10.0.0.0/24, gateway: "fd00::2"}]}, code: 7, msg: [another family]}
       - run: ADD c
-        ipam: {ipRanges: [{range: 10.0.0.0/24, gateway: "fd00::2"}]}
+        ipam: {ipRanges: [{range: 10.0.0.0/24, gateway: "fd00::2"}], lenient: true}
         result: {cniVersion: 1.0.0, ips: [{address: 10.0.0.3/24, gateway: 10.0.0.254}]}
-        log: ["ipam.ipRanges[0].gateway=fd00::2 is of another family than 10.0.0.0/24, and ignored"]
+        log: ["ipam.ipRanges[0].gateway=fd00::2 is of another family than 10.0.0.0/24"]
 
   # ---- names ---------------------------------------------------------------------------------
 

@@ -80,12 +80,14 @@ impl Failure {
         self
     }
 
-    /// The JSON document for a CNI version.
+    /// The JSON document for a CNI version. Its message begins with the reason, by which people look it up.
     pub fn to_json(&self, version: Version) -> Value {
+        let Failure { reason, msg, .. } = self;
+        let msg = if msg.starts_with(reason) { msg.clone() } else { format!("{reason}: {msg}") };
         let mut document = json!({
             "cniVersion": version.as_str(),
             "code": self.code.number(),
-            "msg": self.msg,
+            "msg": msg,
         });
         if !self.details.is_empty() {
             document["details"] = Value::from(self.details.as_str());

@@ -17,7 +17,7 @@
 //! | `args.cni.ips`, `runtimeConfig.ips`, `CNI_ARGS` `IP` | all | requested addresses |
 //! | `identity`, `args.cni.identity`, `liveMigration` | Quorate | which pods get the same addresses |
 //! | `probe` | Quorate | when the plugin asks the wire for the addresses |
-//! | `lenient`, `wholePrefix`, `allowOffSubnetGateway`, `strict` | Quorate | which bounds and unknown keys are accepted |
+//! | `lenient`, `wholePrefix`, `allowOffSubnetGateway`, `strict` | Quorate | which bounds, and which keys without effect, are accepted |
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -31,7 +31,7 @@ use super::fields::Fields;
 use super::network::Network;
 use super::probe::Probe;
 use super::range::{MAX_EXCLUDES, Rules};
-use super::remark::Remark;
+use super::remark::{Level, Remark};
 use super::requested::{self, Requested};
 use super::reserved::{PoolConflicts, Reserved};
 use super::slots::{Origin, Slots};
@@ -78,6 +78,24 @@ impl Addressing {
             Some(error) => Err(error),
             None => Ok(addressing),
         }
+    }
+
+    /// The same for an ADD, which also refuses a key about addresses that has no effect. Other calls concern pods that already
+    /// have their addresses.
+    ///
+    /// # Errors
+    /// The first error that [`Addressing::read_for_add`] finds.
+    pub fn parse_for_add(network: &mut Network, args: &Args) -> Result<Addressing, Error> {
+        let (addressing, errors) = Addressing::read_for_add(network, args);
+        errors.into_iter().next().map_or(Ok(addressing), Err)
+    }
+
+    /// As [`Addressing::read`], but keys about addresses that have no effect are errors. They come first, since a
+    /// misspelled key explains why another one is missing.
+    pub fn read_for_add(network: &mut Network, args: &Args) -> (Addressing, Vec<Error>) {
+        let (addressing, errors) = Addressing::read(network, args);
+        let ineffective = network.remarks.extract_if(.., |it| it.level == Level::Ineffective);
+        (addressing, ineffective.map(Error::Ineffective).chain(errors).collect())
     }
 
     /// The request of an ADD, without what the node adds to it.
@@ -147,7 +165,7 @@ impl Addressing {
         reserved.dns(&dns);
         reserved.stray_routes("args.cni.routes", by_convention.as_ref(), &mut slots.remarks);
         reserved.stray_routes("runtimeConfig.routes", runtime.get("routes"), &mut slots.remarks);
-        reserved.settle(&mut slots, &requested);
+        reserved.settle(&mut slots, &requested, ipam);
         let rules = slots.context.rules;
         let addressing = Addressing {
             space,
@@ -170,6 +188,9 @@ impl Addressing {
         if slots.errors.is_empty() {
             slots.keep(check(&addressing));
             slots.keep(addressing.fits(*version).map_err(Error::from));
+        }
+        for remark in slots.remarks.iter_mut().filter(|_| rules.lenient) {
+            remark.level = remark.level.min(Level::Warning);
         }
         remarks.append(&mut slots.remarks);
         (addressing, slots.errors)
@@ -237,8 +258,10 @@ fn space(ipam: &mut Fields, slots: &mut Slots) -> String {
     if let (Some(named), Some(space)) = (&network_name, &space)
         && named != space
     {
-        let text = format!("is ignored, because ipam.space is set to {space:?}");
-        slots.remarks.push(Remark::warning("ipam.network_name", text).of(named));
+        let text = format!("has no effect, because ipam.space is set to {space:?}");
+        let remark =
+            if ipam.is_default("network_name") { Remark::note } else { Remark::ineffective };
+        slots.remarks.push(remark("ipam.network_name", text).of(named));
     }
     let field = ipam.name(if space.is_some() { "space" } else { "network_name" });
     let space = space.or(network_name).unwrap_or_default();
@@ -391,7 +414,7 @@ mod tests {
         for part in [
             "ipam.etcd_password is not needed",
             "ipam.node_slice_size is not needed",
-            "ipam.gatway=\"10.0.0.1\" is an unknown field, and ignored",
+            "ipam.gatway=\"10.0.0.1\" is an unknown field: did you mean",
             "ipam.gateway=fd00::1 is of another family than 10.0.0.0/24, and ignored for it",
         ] {
             assert!(remarks.iter().any(|remark| remark.starts_with(part)), "{part}: {remarks:?}");

@@ -4,7 +4,10 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use super::remark::Remark;
 use crate::cni::{Code, Failure, Verb, Version, result};
+
+const IF_INEFFECTIVE: &str = "correct this, or set \"lenient\": true to ignore it";
 
 /// Why a configuration is refused.
 #[derive(Debug, thiserror::Error)]
@@ -79,6 +82,9 @@ pub enum Error {
     /// An unknown key in strict mode.
     #[error("unsupported field {}={}: {}", .0.field, .0.value, remedy_of(.0))]
     Unknown(Unknown),
+    /// A key about addresses, gateways or routes has no effect.
+    #[error("{0} ({IF_INEFFECTIVE})")]
+    Ineffective(Remark),
 }
 
 /// An unknown key.
@@ -90,6 +96,8 @@ pub struct Unknown {
     pub value: String,
     /// The known key that was probably meant.
     pub meant: Option<String>,
+    /// Whether it seems to be about addresses, gateways or routes.
+    pub concerns_addresses: bool,
 }
 
 impl Error {
@@ -144,7 +152,16 @@ impl Error {
             Error::Unknown(unknown) => {
                 (unknown.field.clone(), unknown.value.clone(), remedy_of(unknown))
             }
+            Error::Ineffective(Remark { field, value, text, .. }) => {
+                (field.clone(), value.clone(), format!("{text} ({IF_INEFFECTIVE})"))
+            }
         }
+    }
+
+    /// The remark about a value that is left out because of this error.
+    pub(super) fn into_remark(self) -> Remark {
+        let (field, value, problem) = self.parts();
+        Remark::ineffective(field, format!("is invalid: {problem}")).of(value)
     }
 
     fn code(&self) -> Code {
@@ -157,6 +174,7 @@ impl Error {
             | Error::Type { .. }
             | Error::Invalid { .. }
             | Error::TooMany { .. }
+            | Error::Ineffective(_)
             | Error::Result(_) => Code::InvalidConfig,
         }
     }

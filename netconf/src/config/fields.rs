@@ -5,7 +5,7 @@ use std::mem;
 use serde_json::{Map, Value};
 
 use super::error::{Error, Unknown, cut};
-use super::spelling;
+use super::{ignored_keys, spelling};
 
 /// Most unknown keys that are reported for one object.
 const MAX_UNKNOWN: usize = 32;
@@ -18,6 +18,8 @@ pub struct Fields {
     map: Map<String, Value>,
     /// Keys that were read so far, whether they exist or not.
     known: Vec<String>,
+    /// Keys that are from [`Fields::fill`].
+    defaults: Vec<String>,
 }
 
 impl Fields {
@@ -28,7 +30,7 @@ impl Fields {
     pub fn of(path: impl Into<String>, value: Value) -> Result<Fields, Error> {
         let path = path.into();
         match value {
-            Value::Object(map) => Ok(Fields { path, map, known: Vec::new() }),
+            Value::Object(map) => Ok(Fields { path, map, ..Fields::default() }),
             other => Err(Error::of_type(path, "an object", &other)),
         }
     }
@@ -85,7 +87,18 @@ impl Fields {
                 Some(_set) => {}
             }
         }
+        self.defaults.clone_from(&filled);
         filled
+    }
+
+    /// Whether a key is from [`Fields::fill`], and so is not meant for this object alone.
+    pub fn is_default(&self, key: &str) -> bool {
+        self.defaults.iter().any(|it| it.eq_ignore_ascii_case(key))
+    }
+
+    /// The keys that have not been taken, with their values.
+    pub fn entries(&self) -> impl Iterator<Item = (&String, &Value)> {
+        self.map.iter()
     }
 
     /// The keys that have not been taken.
@@ -173,15 +186,24 @@ impl Fields {
         }
     }
 
-    /// The keys that were never read, at most `MAX_UNKNOWN`.
+    /// The keys that were never read, at most `MAX_UNKNOWN`. Those that concern addresses come first.
     pub fn rest(&mut self) -> Vec<Unknown> {
         let rest = mem::take(&mut self.map);
-        let unknown = |(key, value): (String, Value)| Unknown {
-            field: self.name(&cut(&key)),
-            value: cut(&value.to_string()),
-            meant: spelling::meant(&key, self.known.iter().map(String::as_str)).map(str::to_owned),
+        let unknown = |(key, value): (String, Value)| {
+            let meant = spelling::meant(&key, self.known.iter().map(String::as_str));
+            Unknown {
+                field: self.name(&cut(&key)),
+                value: cut(&value.to_string()),
+                concerns_addresses: !is_empty(&value)
+                    && ignored_keys::concerns_addresses(meant, &value),
+                meant: meant.map(str::to_owned),
+            }
         };
-        rest.into_iter().take(MAX_UNKNOWN).map(unknown).collect()
+        let (mut first, others): (Vec<_>, Vec<_>) =
+            rest.into_iter().map(unknown).partition(|it| it.concerns_addresses);
+        first.extend(others);
+        first.truncate(MAX_UNKNOWN);
+        first
     }
 }
 
@@ -192,7 +214,7 @@ pub fn spelling_in<'a>(map: &'a Map<String, Value>, key: &str) -> Option<&'a str
 }
 
 /// Whether a value is null or empty.
-fn is_empty(value: &Value) -> bool {
+pub(super) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::String(text) => text.is_empty(),

@@ -72,25 +72,20 @@ fn check_gateway(
     Ok(None)
 }
 
-/// Invalid exclusions are only warnings, because host-local ignores the key.
+/// An invalid list is only a remark, because host-local ignores the key: its running pods must still be imported.
 fn exclude(fields: &mut Fields, net: IpNet, remarks: &mut Vec<Remark>) -> Vec<IpNet> {
-    let field = fields.name("exclude");
-    let mut ignored = |error: Error| {
-        remarks.push(Remark::warning(error.to_string(), "(ignored)"));
-    };
     let texts = fields.strings("exclude", MAX_EXCLUDES).unwrap_or_else(|error| {
-        ignored(error);
+        remarks.push(error.into_remark());
         Vec::new()
     });
-    let mut exclude = Vec::with_capacity(texts.len());
-    for text in texts {
-        match whereabouts::exclusion(&field, &text) {
-            Ok(out) if same_family(net, out.addr()) => exclude.push(out),
-            Ok(_other_family) => {}
-            Err(error) => ignored(error),
-        }
-    }
-    exclude
+    let field = fields.name("exclude");
+    let of_text = |text: String| {
+        whereabouts::excluded(&field, net, &[text], remarks).unwrap_or_else(|error| {
+            remarks.push(error.into_remark());
+            Vec::new()
+        })
+    };
+    texts.into_iter().flat_map(of_text).collect()
 }
 
 /// Reads a set: a list of ranges of one family that are tried in order and must not overlap. Unknown keys are

@@ -1,8 +1,12 @@
 //! Keys without effect: those of other plugins that are not needed here, each with the reason, and unknown ones.
 
-use super::error::Unknown;
-use super::fields::Fields;
+use serde_json::Value;
+
+use super::address::parse_cidr_or_ip;
+use super::error::{Unknown, cut};
+use super::fields::{Fields, is_empty};
 use super::remark::Remark;
+use super::spelling;
 
 const STORE: &str = "is not needed: the cluster in the node file stores the addresses";
 const ELECTION: &str = "is not needed: nodes do not elect a leader";
@@ -32,8 +36,8 @@ const OF_OTHER_PLUGINS: [(&str, &str); 15] = [
 
 /// Keys of host-local that are only read together with its `subnet`.
 const HOST_LOCAL_BOUNDS: [&str; 2] = ["rangeStart", "rangeEnd"];
-const NEEDS_SUBNET: &str = "is host-local's and needs \"subnet\", so it is ignored: with \"range\" use range_start \
-                            and range_end";
+const NEEDS_SUBNET: &str =
+    "is host-local's and needs \"subnet\": with \"range\" use range_start and range_end";
 
 /// Removes keys of other plugins, and reports them.
 pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
@@ -47,40 +51,77 @@ pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
     drop(ipam.take("name"));
 }
 
-/// Keys that only exist in the `ipam` section.
-const OF_SECTION: [&str; 11] = [
-    "identity",
-    "liveMigration",
-    "probe",
+/// Keys of `ipam` that choose addresses, gateways or routes.
+const OF_ADDRESSES: [&str; 15] = [
     "range",
     "range_start",
     "range_end",
     "ipRanges",
-    "exclude",
+    "subnet",
     "ranges",
     "rangeStart",
     "rangeEnd",
+    "pools",
+    "exclude",
+    "gateway",
+    "routes",
+    "addresses",
+    "space",
+    "network_name",
 ];
+/// Keys of a route that decide where packets go.
+const OF_ROUTE: [&str; 5] = ["dst", "gw", "priority", "table", "scope"];
+/// Other keys that only exist in the `ipam` section.
+const OF_SECTION: [&str; 3] = ["identity", "liveMigration", "probe"];
 
-/// Warns of keys that are beside the `ipam` section instead of in it.
+/// Whether an unknown key seems to be about addresses, gateways or routes: by the key that it resembles, or by its value.
+pub(super) fn concerns_addresses(meant: Option<&str>, value: &Value) -> bool {
+    meant.is_some_and(|key| OF_ADDRESSES.contains(&key) || OF_ROUTE.contains(&key))
+        || has_address(value)
+}
+
+/// Whether one of the texts in a value is an address or a network, or begins a list or a range with one.
+fn has_address(value: &Value) -> bool {
+    match value {
+        Value::String(text) => {
+            text.split([',', '-']).next().map(str::trim).and_then(parse_cidr_or_ip).is_some()
+        }
+        Value::Array(list) => list.iter().any(has_address),
+        Value::Object(map) => map.values().any(has_address),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
+}
+
+/// Reports keys that are beside the `ipam` section instead of in it. The main plugin has keys of its own there, so a
+/// similar key counts only if it has an address.
 pub fn misplaced(top: &Fields, remarks: &mut Vec<Remark>) {
-    for key in OF_SECTION {
-        if let Some(value) = top.get(key) {
-            let text = "is beside ipam, where it has no effect: move it into ipam";
+    let text = "is beside ipam, where it has no effect: move it into ipam";
+    for (key, value) in top.entries().filter(|(_, value)| !is_empty(value)) {
+        let is_among = |keys: &[&str]| keys.iter().any(|it| it.eq_ignore_ascii_case(key));
+        if is_among(&OF_SECTION) {
             remarks.push(Remark::warning(key, text).of(value));
+        } else if is_among(&OF_ADDRESSES) {
+            remarks.push(Remark::ineffective(key, text).of(value));
+        } else if let Some(meant) = spelling::meant(key, OF_ADDRESSES)
+            && has_address(value)
+        {
+            remarks.push(Remark::ineffective(cut(key), format!("{text} as {meant:?}")).of(value));
         }
     }
 }
 
-/// The warning about an unknown key, with the key that may have been meant.
+/// The remark about an unknown key, with the key that may have been meant.
 pub fn ignored(unknown: Unknown) -> Remark {
-    let Unknown { field, value, meant } = unknown;
+    let Unknown { field, value, meant, concerns_addresses } = unknown;
     let key = field.rsplit('.').next().unwrap_or_default();
     let is_bound = HOST_LOCAL_BOUNDS.iter().any(|bound| key.eq_ignore_ascii_case(bound));
+    let what =
+        if concerns_addresses { "is an unknown field" } else { "is an unknown field, and ignored" };
     let why = match meant {
         _ if is_bound => NEEDS_SUBNET.to_owned(),
-        Some(meant) => format!("is an unknown field, and ignored: did you mean {meant:?}?"),
-        None => "is an unknown field, and ignored".to_owned(),
+        Some(meant) => format!("{what}: did you mean {meant:?}?"),
+        None => what.to_owned(),
     };
-    Remark::warning(field, why).of(value)
+    let remark = if concerns_addresses { Remark::ineffective } else { Remark::warning };
+    remark(field, why).of(value)
 }

@@ -41,6 +41,9 @@ pub mod spelling;
 pub mod usable;
 pub mod whereabouts;
 
+#[cfg(test)]
+mod takes_effect;
+
 pub use addressing::Addressing;
 pub use error::Error;
 pub use network::Network;

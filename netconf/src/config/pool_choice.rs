@@ -17,18 +17,20 @@ const OF_NV_IPAM: [&str; 3] = ["poolNames", "allocateIPWithIndex", "allocateDefa
 /// Keeps only the pools that the pod names, in the order of the network. A slot without any is dropped.
 pub(super) fn narrow(slots: &mut Slots, of_pod: &mut Fields) -> Result<(), Error> {
     for key in OF_NV_IPAM {
-        let text = "is a key of nv-ipam, and is ignored: see docs/operate/topology.md";
+        let text = "is a key of nv-ipam, which has no effect here: see docs/operate/topology.md";
         let field = of_pod.name(key);
-        slots.remarks.extend(of_pod.take(key).map(|value| Remark::warning(field, text).of(value)));
+        slots
+            .remarks
+            .extend(of_pod.take(key).map(|value| Remark::ineffective(field, text).of(value)));
     }
     let field = of_pod.name("pools");
     let offered: Vec<_> =
         slots.slots.iter().flat_map(|slot| &slot.choices).filter_map(name).collect();
     if offered.is_empty() {
-        let text = "is ignored, because the network has no ipam.pools to choose from";
+        let text = "has no effect, because the network has no ipam.pools to choose from";
         slots
             .remarks
-            .extend(of_pod.take("pools").map(|value| Remark::warning(field, text).of(value)));
+            .extend(of_pod.take("pools").map(|value| Remark::ineffective(field, text).of(value)));
         return Ok(());
     }
     let mut wanted = BTreeSet::new();
@@ -93,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_of_nv_ipam_are_warned_of() {
+    fn the_keys_of_nv_ipam_are_reported() {
         let config = json!({"cniVersion": "1.0.0", "name": "n", "ipam": {"pools": ["a"]}, "args": {"cni": {"poolNames": ["a"]}}});
         let mut network = Network::parse(Verb::Add, config.to_string().as_bytes()).unwrap();
         Addressing::parse(&mut network, &Args::default()).unwrap();
@@ -101,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_without_pools_only_warns() {
+    fn a_choice_in_a_network_without_pools_is_reported() {
         assert_eq!(
             chosen(json!({"range": "10.0.0.0/24"}), json!(["a"])),
             Ok(("10.0.0.0/24".into(), 1))

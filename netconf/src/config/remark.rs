@@ -3,12 +3,14 @@
 use std::fmt;
 
 /// The importance of a remark.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// Explains what happens with a key. Nothing needs to be changed.
     Note,
     /// A probable mistake.
     Warning,
+    /// A key about addresses, gateways or routes has no effect. An ADD is refused for it, unless `lenient` is set.
+    Ineffective,
 }
 
 /// A remark about a key. Field, value and text together are a sentence.
@@ -34,6 +36,11 @@ impl Remark {
     /// A warning.
     pub fn warning(field: impl Into<String>, text: impl Into<String>) -> Remark {
         Remark { level: Level::Warning, ..Remark::note(field, text) }
+    }
+
+    /// A key about addresses, gateways or routes that has no effect.
+    pub fn ineffective(field: impl Into<String>, text: impl Into<String>) -> Remark {
+        Remark { level: Level::Ineffective, ..Remark::note(field, text) }
     }
 
     /// Adds the value of the key.

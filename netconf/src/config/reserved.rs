@@ -116,21 +116,19 @@ impl Reserved {
     }
 
     /// Adds `exclude` of the section. Invalid ones are errors if there is a `range`, as in whereabouts. host-local
-    /// does not have this key, so its networks only get a warning.
+    /// does not have this key, so there they are remarks.
     pub(super) fn exclude(&mut self, texts: &[String], refuse: bool, slots: &mut Slots) {
         for text in texts {
             match super::whereabouts::exclusion("ipam.exclude", text) {
                 Ok(net) => self.exclude.push(net),
                 Err(error) if refuse => slots.errors.push(error),
-                Err(error) => {
-                    slots.remarks.push(Remark::warning(error.to_string(), "(ignored)"));
-                }
+                Err(error) => slots.remarks.push(error.into_remark()),
             }
         }
     }
 
     /// Sets the gateway of each range, and excludes reserved addresses from it.
-    pub(super) fn settle(&self, slots: &mut Slots, requested: &[IpAddr]) {
+    pub(super) fn settle(&self, slots: &mut Slots, requested: &[IpAddr], ipam: &Fields) {
         let rules = slots.context.rules;
         let Slots { slots, remarks, errors, .. } = slots;
         slots.sort_by_key(|slot| slot.origin);
@@ -144,7 +142,10 @@ impl Reserved {
         two_spellings(slots, remarks);
         let pools = slots.iter().any(|slot| slot.origin == Origin::Pools);
         let ranges: Vec<&Range> = slots.iter().flat_map(Slot::ranges).collect();
-        self.unused(&ranges, pools, remarks);
+        // A range with an error is missing here, and pools are not known here.
+        if errors.is_empty() && !pools {
+            self.unused(&ranges, ipam, remarks);
+        }
         self.name_servers(&ranges, rules, remarks);
     }
 
@@ -250,19 +251,24 @@ impl Reserved {
         }
     }
 
-    /// Warns of a gateway and exclusions that match no range. If there are pools, they may be meant for these
-    /// (`pool_conflicts`).
-    fn unused(&self, ranges: &[&Range], pools: bool, remarks: &mut Vec<Remark>) {
-        if pools {
-            return;
-        }
+    /// Reports a gateway and exclusions that match no range. Those of the flat file are for all networks.
+    fn unused(&self, ranges: &[&Range], ipam: &Fields, remarks: &mut Vec<Remark>) {
+        let remark = |key: &str, text: &str| match ranges.is_empty() || ipam.is_default(key) {
+            true => Remark::warning(ipam.name(key), text),
+            false => Remark::ineffective(ipam.name(key), text),
+        };
         if let Some(gateway) = self.gateway
             && self.by_args.is_empty()
             && !ranges.iter().any(|range| range.gateway == Some(gateway))
         {
-            let text =
-                "is the gateway of no range, and ignored: set it in the range that it belongs to";
-            remarks.push(Remark::warning("ipam.gateway", text).of(gateway));
+            let text = "is the gateway of no range: set it in the range that it belongs to";
+            let is_needed = ranges.iter().any(|range| range.gateway.is_none());
+            let remark = if is_needed {
+                remark("gateway", text)
+            } else {
+                Remark::warning("ipam.gateway", text)
+            };
+            remarks.push(remark.of(gateway));
         }
         let nets: Vec<String> = ranges.iter().map(|range| range.net.to_string()).collect();
         let text = match nets.as_slice() {
@@ -271,7 +277,7 @@ impl Reserved {
         };
         let outside = |out: &&IpNet| !ranges.iter().any(|range| meet(range.net, **out));
         for out in self.exclude.iter().filter(outside) {
-            remarks.push(Remark::warning("ipam.exclude", text.clone()).of(out));
+            remarks.push(remark("exclude", &text).of(out));
         }
     }
 }

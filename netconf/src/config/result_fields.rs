@@ -17,7 +17,7 @@ const MAX_STATIC: usize = 64;
 /// Most bytes of a `resolv.conf`.
 const MAX_RESOLV_CONF_BYTES: usize = 64 << 10;
 
-/// Reads `routes`. Unknown keys are warnings, here and below.
+/// Reads `routes`. Unknown keys become remarks, here and below.
 ///
 /// # Errors
 /// If a route is invalid.
@@ -27,7 +27,7 @@ pub fn routes(ipam: &mut Fields, remarks: &mut Vec<Remark>) -> Result<Vec<Route>
     elements.map(|mut fields| Ok(finish(route(&mut fields)?, fields, remarks))).collect()
 }
 
-/// Warns of keys that were not read, and returns the value.
+/// Reports keys that were not read, and returns the value.
 fn finish<T>(value: T, mut fields: Fields, remarks: &mut Vec<Remark>) -> T {
     remarks.extend(fields.rest().into_iter().map(ignored_keys::ignored));
     value
@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(routes[0].dst.to_string(), "3ffe:ffff:0:1ff::1/64");
         assert_eq!(routes[0].gw.unwrap().to_string(), "3ffe:ffff::1");
         assert_eq!((routes[1].mtu, routes[1].table, routes[1].scope), (Some(1400), Some(7), None));
-        let expected = "ipam.routes[1].gateway=\"10.0.0.1\" is an unknown field, and ignored: \
+        let expected = "ipam.routes[1].gateway=\"10.0.0.1\" is an unknown field: \
                         did you mean \"gw\"?";
         assert_eq!(remarks[0].to_string(), expected);
     }

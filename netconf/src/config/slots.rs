@@ -9,7 +9,7 @@ use quorate_proto::space::own_space;
 use quorate_proto::v1;
 use serde_json::Value;
 
-use super::address::parse_cidr;
+use super::address::{parse_cidr, parse_ip};
 use super::error::{Error, Unknown};
 use super::fields::{Fields, objects};
 use super::range::{Range, Rules};
@@ -77,6 +77,16 @@ impl Slot {
         })
     }
 
+    /// Whether it has the bounds, the gateway and the exclusions that another range sets.
+    fn keeps_to(&self, other: &Range) -> bool {
+        self.ranges().all(|own| {
+            let pairs =
+                [(own.first, other.first), (own.last, other.last), (own.gateway, other.gateway)];
+            pairs.iter().all(|(own, other)| other.is_none() || own == other)
+                && other.exclude.iter().all(|net| own.exclude.contains(net))
+        })
+    }
+
     /// As a protobuf message.
     pub(super) fn to_wire(&self, rules: Rules) -> v1::Slot {
         let choice = |choice: &Choice| match choice {
@@ -136,7 +146,8 @@ impl Slots {
 
     fn push_own(&mut self, field: String, range: Range) {
         if let Some(first) = self.named_before(range.net, &[Origin::Runtime]) {
-            return self.remarks.push(again(field, &first).of(range.net));
+            let remark = again(field, first, first.keeps_to(&range));
+            return self.remarks.push(remark.of(range.net));
         }
         let own = self.context.own_space.as_ref();
         let space = own.map(|base| own_space(base, range.net)).unwrap_or_default();
@@ -144,14 +155,13 @@ impl Slots {
         self.slots.push(Slot { origin: Origin::Whereabouts, field, choices, space });
     }
 
-    /// The key that already names an overlapping range in the other plugin's notation. Each plugin reads only its own
+    /// The slot that already has an overlapping range in the other plugin's notation. Each plugin reads only its own
     /// notation, so a network with both got only one address from them.
-    fn named_before(&self, net: IpNet, origins: &[Origin]) -> Option<String> {
-        let slot = self.slots.iter().find(|slot| {
+    fn named_before(&self, net: IpNet, origins: &[Origin]) -> Option<&Slot> {
+        self.slots.iter().find(|slot| {
             let meets = |range: &Range| range.net.contains(&net) || net.contains(&range.net);
             origins.contains(&slot.origin) && slot.ranges().any(meets)
-        });
-        slot.map(|slot| slot.field.clone())
+        })
     }
 
     /// Reads host-local's old notation, in which the section itself is a range and `gateway` belongs to it. Returns
@@ -160,11 +170,17 @@ impl Slots {
         let field = ipam.name("subnet");
         let net = ipam.get("subnet").and_then(Value::as_str).and_then(parse_cidr);
         let first = net.and_then(|net| self.named_before(net.trunc(), &[Origin::Whereabouts]));
-        if let Some(first) = first {
+        if let Some(first) = first.cloned() {
             for key in ["subnet", "rangeStart", "rangeEnd"] {
-                if let Some(value) = ipam.take(key) {
-                    self.remarks.push(again(ipam.name(key), &first).of(value));
-                }
+                let Some(value) = ipam.take(key) else { continue };
+                let bound = value.as_str().and_then(parse_ip);
+                let is_same = |range: &Range| match key {
+                    "rangeStart" => range.first == bound,
+                    "rangeEnd" => range.last == bound,
+                    _ => true,
+                };
+                let is_harmless = first.ranges().all(is_same);
+                self.remarks.push(again(ipam.name(key), &first, is_harmless).of(value));
             }
             return gateway;
         }
@@ -193,7 +209,8 @@ impl Slots {
         if let Some((net, first)) =
             nets.find_map(|net| Some((net, self.named_before(net, &[Origin::Whereabouts])?)))
         {
-            return self.remarks.push(again(field, &first).of(net));
+            let remark = again(field, first, ranges.iter().all(|range| first.keeps_to(range)));
+            return self.remarks.push(remark.of(net));
         }
         let others = self.slots.iter().filter(|slot| slot.origin.is_hostlocal());
         let others: Vec<&Range> = others.flat_map(Slot::ranges).collect();
@@ -227,9 +244,10 @@ impl Slots {
     }
 }
 
-fn again(field: String, first: &str) -> Remark {
-    let text = format!("is ignored, because {first} already names this range");
-    Remark::warning(field, text)
+/// The remark about a range that is dropped. That is harmless if `first` keeps back all that it does.
+fn again(field: String, first: &Slot, is_harmless: bool) -> Remark {
+    let text = format!("has no effect, because {} already names this range", first.field);
+    if is_harmless { Remark::warning(field, text) } else { Remark::ineffective(field, text) }
 }
 
 pub(super) fn pool_names(field: &str, value: Value) -> Result<Vec<Choice>, Error> {

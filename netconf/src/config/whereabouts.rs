@@ -31,10 +31,10 @@ pub fn range(
         {
             let Some(given) = given else { continue };
             let text = match fields.has("subnet") {
-                true => format!("is ignored: with \"subnet\" use {hostlocal}"),
+                true => format!("has no effect: with \"subnet\" use {hostlocal}"),
                 false => format!("has no effect without {field}"),
             };
-            remarks.push(Remark::warning(fields.name(key), text).of(given));
+            remarks.push(Remark::ineffective(fields.name(key), text).of(given));
         }
         return Ok(None);
     };
@@ -45,10 +45,11 @@ pub fn range(
             bound(fields, "range_end", end)?,
         ),
         Some((first, rest)) => {
-            for (key, other) in [("range_start", start), ("range_end", end)] {
-                if let Some(other) = other {
-                    let text = format!("is ignored, because {field} {text:?} has both bounds");
-                    remarks.push(Remark::warning(fields.name(key), text).of(other));
+            let last = rest.split('/').next().unwrap_or_default();
+            for (key, other, own) in [("range_start", start, first), ("range_end", end, last)] {
+                if let Some(other) = other.filter(|other| other != own) {
+                    let text = format!("has no effect, because {field} {text:?} has both bounds");
+                    remarks.push(Remark::ineffective(fields.name(key), text).of(other));
                 }
             }
             both_ends(&field, &text, first, rest)?
@@ -59,8 +60,8 @@ pub fn range(
     let exclude = excluded(&fields.name("exclude"), net, &exclude, remarks)?;
     let gateway = own.filter(|own| same_family(net, *own));
     if let (Some(own), None) = (own, gateway) {
-        let text = format!("is of another family than {net}, and ignored");
-        remarks.push(Remark::warning(fields.name("gateway"), text).of(own));
+        let text = format!("is of another family than {net}");
+        remarks.push(Remark::ineffective(fields.name("gateway"), text).of(own));
     }
     Ok(Some(Range { net, first, last, exclude, gateway }))
 }
@@ -101,7 +102,8 @@ pub fn exclusion(field: &str, text: &str) -> Result<IpNet, Error> {
     Ok(parsed.trunc())
 }
 
-fn excluded(
+/// Parses the exclusions of one range.
+pub(super) fn excluded(
     field: &str,
     net: IpNet,
     texts: &[String],
@@ -113,7 +115,7 @@ fn excluded(
         let outside = !net.contains(&parsed) && !parsed.contains(&net);
         if outside {
             let text = format!("has no addresses in common with {net}");
-            remarks.push(Remark::warning(field, text).of(parsed));
+            remarks.push(Remark::ineffective(field, text).of(parsed));
         }
         if same_family(net, parsed.addr()) {
             exclude.push(parsed);
@@ -262,18 +264,18 @@ mod tests {
     }
 
     #[test]
-    fn ignored_values_are_warnings() {
+    fn values_without_effect_are_reported() {
         for (value, remark) in [
             (json!({"range": "10.0.0.0/24"}), None),
             (json!({"range": "fd00::/64", "gateway": "10.0.0.2"}), {
-                Some("ipam.gateway=10.0.0.2 is of another family than fd00::/64, and ignored")
+                Some("ipam.gateway=10.0.0.2 is of another family than fd00::/64")
             }),
             (json!({"range": "10.0.0.0/24", "exclude": ["10.0.1.0/24"]}), {
                 Some("ipam.exclude=10.0.1.0/24 has no addresses in common with 10.0.0.0/24")
             }),
             (json!({"range": "10.0.0.5-10.0.0.9/24", "range_start": "10.0.0.6"}), {
                 Some(
-                    "ipam.range_start=10.0.0.6 is ignored, because ipam.range \"10.0.0.5-10.0.0.9/24\" has both bounds",
+                    "ipam.range_start=10.0.0.6 has no effect, because ipam.range \"10.0.0.5-10.0.0.9/24\" has both bounds",
                 )
             }),
         ] {

@@ -109,14 +109,14 @@ impl NetworkReport {
             return;
         }
         let args = pod.map(PodName::args).unwrap_or_default();
-        let (addressing, errors) = Addressing::read(&mut network, &args);
+        let (addressing, errors) = Addressing::read_for_add(&mut network, &args);
         self.request = addressing.request(args);
         self.errors.extend(errors.iter().map(Fault::of));
         self.warnings.extend(addressing.pool_warnings());
         for remark in network.remarks.drain(..) {
             match remark.level {
                 Level::Note => self.notes.push(remark),
-                Level::Warning => self.warnings.push(remark),
+                Level::Warning | Level::Ineffective => self.warnings.push(remark),
             }
         }
         if let Some(level) =

@@ -3,11 +3,12 @@
 //! In the order of an ADD:
 //! - [`request`]: asks the cluster.
 //! - [`checks`], [`doubt`], [`wire`]: whether the addresses are really free, by the ledger, the cluster and a probe.
-//! - [`record`]: what is printed, and its record in the ledger.
+//! - [`record`]: what is printed, and its record in the ledger. [`main_plugin`] refuses routes that would be set up wrongly.
 //! - [`undo`]: gives the addresses back if any of that fails.
 
 mod checks;
 mod doubt;
+mod main_plugin;
 mod record;
 mod request;
 mod undo;
@@ -27,6 +28,7 @@ use quorate_proto::reason::ADDRESS_ANSWERS;
 use quorate_proto::{resource_claim, v1};
 use serde_json::Value;
 
+use self::main_plugin::MainPlugin;
 use self::record::Printed;
 use self::wire::{Known, Others};
 use super::Invocation;
@@ -55,7 +57,7 @@ pub(super) async fn run(
         return Err(Failure::new(Code::TryAgain, "TRY_AGAIN: the agent has ended"));
     }
     let args = Args::parse(&invocation.env.args)?;
-    let addressing = Addressing::parse(&mut invocation.network, &args)?;
+    let addressing = Addressing::parse_for_add(&mut invocation.network, &args)?;
     if invocation.network.remarks.iter().any(|remark| remark.level == Level::Warning) {
         // The pod starts all the same, so only the agent's metrics show this.
         summary.degraded_reason = "CONFIG_WARNING";
@@ -68,8 +70,11 @@ pub(super) async fn run(
         return Err(Failure::new(Code::Netns, msg).with_details(netns.path));
     }
     let set_by_driver = resource_claim::name(&netns).map(|_| args.ip.clone());
+    let main_plugin = MainPlugin::of(&invocation.network);
     if addressing.slots.is_empty() {
-        return Ok(result_of(&addressing, &[], false)?.to_json(version)?);
+        let result = result_of(&addressing, &[], false)?;
+        main_plugin.check(&result.routes)?;
+        return Ok(result.to_json(version)?);
     }
     let pools = addressing.label();
     let node = invocation
@@ -93,6 +98,7 @@ pub(super) async fn run(
         deadline: invocation.deadline(budget),
         is_cut_short,
         version,
+        main_plugin,
         netns: netns.path.clone(),
         addressing,
         pools,
@@ -120,6 +126,7 @@ struct Call {
     /// Whether the breaker reduced the time limit.
     is_cut_short: bool,
     version: Version,
+    main_plugin: MainPlugin,
     /// Path of the pod's network namespace.
     netns: String,
     addressing: Addressing,

@@ -117,9 +117,9 @@ fn every_invalid_input_has_its_code_and_message() {
 #[test]
 fn an_unknown_key_is_only_logged_without_strict_mode() {
     let node = Node::without_server();
-    let outcome = node.add(json!({"range": "10.0.0.0/24", "gatway": "x", "addTimeoutMs": 100}));
+    let outcome = node.add(json!({"range": "10.0.0.0/24", "comment": "x", "addTimeoutMs": 100}));
     outcome.assert_error(11);
-    assert!(outcome.stderr.contains("ipam.gatway"), "{outcome:?}");
+    assert!(outcome.stderr.contains("ipam.comment"), "{outcome:?}");
 }
 
 #[test]

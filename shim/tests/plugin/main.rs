@@ -42,5 +42,6 @@ mod renamed;
 mod results;
 mod reused;
 mod rewound;
+mod settings;
 mod stamps;
 mod support;

@@ -143,7 +143,7 @@ pub(crate) fn as_plugin_reads(definition: &Definition) -> Result<Addressing, Han
     let stdin =
         json!({"cniVersion": version, "name": definition.network, "ipam": ipam}).to_string();
     Network::parse(Verb::Add, stdin.as_bytes())
-        .and_then(|mut network| Addressing::parse(&mut network, &Args::default()))
+        .and_then(|mut network| Addressing::parse_for_add(&mut network, &Args::default()))
         .map_err(|error| unfit(definition, &error.to_string()))
 }
 

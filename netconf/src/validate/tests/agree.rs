@@ -10,7 +10,7 @@ use crate::config::{Addressing, Error, Network};
 /// What an ADD makes of it before it asks anybody: the request, or its error.
 fn add(config: &str) -> Result<Addressing, Error> {
     let mut network = Network::parse(Verb::Add, config.as_bytes())?;
-    Addressing::parse(&mut network, &Args::default())
+    Addressing::parse_for_add(&mut network, &Args::default())
 }
 
 #[test]
@@ -26,14 +26,17 @@ fn one_table_for_both() {
             Ok("10.0.0.0/30"),
         ),
         (json!({"subnet": "10.0.0.0/24", "exclude": ["10.0.0.0/28"]}), Ok("10.0.0.0/28")),
-        (json!({"subnet": "10.0.0.0/24", "exclude": ["x"]}), Ok("")),
+        (json!({"subnet": "10.0.0.0/24", "exclude": ["x"]}), Err("could not parse exclude")),
         (json!({"range": "10.0.0.0/24", "subnet": "10.0.0.0/24"}), Ok("")),
         (
             json!({"ranges": [[{"subnet": "10.0.0.0/24"}]], "gateway": "10.0.0.9"}),
             Ok("10.0.0.1/32"),
         ),
         (json!({"ranges": [[{"subnet": "fd00::/64", "gateway": "fe80::1"}]]}), Ok("fd00::1/128")),
-        (json!({"range": "10.0.0.0/24", "routes": [{"dst": "0.0.0.0/0", "via": "x"}]}), Ok("")),
+        (
+            json!({"range": "10.0.0.0/24", "routes": [{"dst": "0.0.0.0/0", "via": "x"}]}),
+            Err("\"gw\"?"),
+        ),
         (json!({"range": "10.0.0.0/24", "dns": {"nameserver": []}, "strict": true}), Ok("")),
         (json!({"range": "10.0.0.0/24", "exlude": [], "strict": true}), Err("did you mean")),
         (json!({"range": "10.0.0.0/24", "exclude": ["x"]}), Err("could not parse exclude")),
@@ -79,17 +82,16 @@ fn one_table_for_both() {
 
 #[test]
 fn a_misspelled_key_reaches_whoever_looks_at_either_output() {
-    let config = json!({"name": "n", "ipam": {"range": "10.0.0.0/24", "exlude": ["10.0.0.1"]}});
-    let part =
-        "ipam.exlude=[\"10.0.0.1\"] is an unknown field, and ignored: did you mean \"exclude\"?";
+    let config = json!({"name": "n", "ipam": {"range": "10.0.0.0/24", "prboe": true}});
+    let part = "ipam.prboe=true is an unknown field, and ignored: did you mean \"probe\"?";
     let for_people = judge(&config.to_string(), false, false);
     assert!(for_people.stdout.contains(part) && for_people.code == 0, "{for_people:?}");
     let for_programs = judge(&config.to_string(), true, false);
     assert!(for_programs.stderr.contains(part), "{for_programs:?}");
     assert_eq!(judge(&config.to_string(), true, true).code, 1);
-    let beside = json!({"name": "n", "exclude": [], "ipam": {"range": "10.0.0.0/24"}});
+    let beside = json!({"name": "n", "probe": true, "ipam": {"range": "10.0.0.0/24"}});
     let answer = judge(&beside.to_string(), false, false);
-    assert!(answer.stdout.contains("exclude=[] is beside ipam"), "{answer:?}");
+    assert!(answer.stdout.contains("probe=true is beside ipam"), "{answer:?}");
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn a_network_is_explained_key_by_key() {
         "addresses": [{"address": "192.0.2.1/24"}], "dns": {"nameservers": ["10.20.0.53"]},
         "addTimeoutMs": 3000, "statusOnExhaustion": true, "endpoints": ["q-0=10.0.0.9:7600"],
         "tls": {"caFile": "/ca", "certificateFile": "/cert", "keyFile": "/key"},
-        "log_level": "loud", "kubernetes": {"kubeconfig": "/k"}, "gatway": "10.20.0.1",
+        "log_level": "loud", "kubernetes": {"kubeconfig": "/k"}, "identty": "db",
     }));
     let expected = "\
 network blue
@@ -56,7 +56,7 @@ network blue
   note         gateway=10.20.0.20 is not assigned to pods from 10.20.0.0/24
   warning      ipam.addresses[0].address=192.0.2.1 may be assigned to a pod, because this key does not affect pool v6 or v6-old: run `quoratectl reservation create 192.0.2.1 --space lab`, unless the pool already excludes it
   warning      ipam.dns.nameservers=10.20.0.53 is in 10.20.0.0/24, and may be assigned to a pod: exclude it, or reserve it for the server
-  warning      ipam.gatway=\"10.20.0.1\" is an unknown field, and ignored: did you mean \"gateway\"?
+  warning      ipam.identty=\"db\" is an unknown field, and ignored: did you mean \"identity\"?
   warning      ipam.log_level=loud is unknown, using \"warn\": write error, warn, info, debug or trace
 
 1 network: 0 errors, 4 warnings
@@ -298,9 +298,9 @@ fn a_file_without_networks_is_reported_in_a_whole_sentence() {
 #[test]
 fn bounds_of_host_local_beside_a_range_say_what_they_need() {
     let (shown, code) = text(&network(json!({"range": "10.0.0.0/24", "rangeStart": "10.0.0.9"})));
-    assert_eq!(code, 0);
-    let warning = "ipam.rangeStart=\"10.0.0.9\" is host-local's and needs \"subnet\"";
-    assert!(shown.contains(warning) && shown.contains("range_start"), "{shown}");
+    assert_eq!(code, 2);
+    let error = "ipam.rangeStart=\"10.0.0.9\" is host-local's and needs \"subnet\"";
+    assert!(shown.contains(error) && shown.contains("range_start"), "{shown}");
 }
 
 #[test]

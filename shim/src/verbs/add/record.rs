@@ -56,6 +56,7 @@ impl Call {
     ) -> Result<(Value, Option<File>), Failure> {
         let mut result = result_of(&self.addressing, &allocation.addresses, self.is_claim())?;
         let Some(set_by_driver) = &self.set_by_driver else {
+            self.main_plugin.check(&result.routes)?;
             let has_bridge =
                 allocation.addresses.iter().any(|it| self.addressing.bridge_address(it).is_some());
             for warning in routes::warnings(&result.routes, &result.ips, has_bridge) {
