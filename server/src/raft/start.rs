@@ -81,7 +81,8 @@ impl<RT: Runtime> Replica<RT> {
             answers = PeerAnswers::default();
         }
         let (log, machine) = storage::open::<RT>(&disk, storage_options(settings))?;
-        if disk.identity().recovering || !log.is_empty() && answers.is_replaced(&settings.peers) {
+        let is_behind = lost_cluster::is_left_behind(&answers, &settings.peers, &disk, &machine);
+        if disk.identity().recovering || !log.is_empty() && is_behind {
             return Err(leave_lost_cluster::<RT>(&disk, &log, &machine).await);
         }
         check(&answers, &identity, &log, settings)?;

@@ -119,9 +119,8 @@ fn warn_of_old_address<RT: Runtime>(replica: &Replica<RT>) {
 
 async fn reason_to_leave<RT: Runtime>(replica: &Replica<RT>) -> Option<StopReason> {
     let (identity, configured) = (&replica.identity, &replica.configured);
-    startup_check::ask_peers::<RT>(identity, configured, &replica.peers)
-        .await
-        .reason_to_leave(configured)
+    let answers = startup_check::ask_peers::<RT>(identity, configured, &replica.peers).await;
+    lost_cluster::reason_to_leave(replica, &answers, configured)
 }
 
 /// Asks the configured replicas to let this one in. Returns what it has to wait for before it asks again.

@@ -10,11 +10,12 @@ use openraft::storage::RaftLogReader;
 use quorate_bugs::planted;
 use quorate_proto::sources;
 
-use super::startup_check;
+use super::startup_check::{self, PeerAnswers};
 use super::trust::everybody;
 use crate::codec::view;
 use crate::raft::replica::{Leading, Replica};
 use crate::runtime::Runtime;
+use crate::settings::PeerAddress;
 use crate::storage::sources::Sources;
 use crate::storage::state::head_of;
 use crate::storage::{Disk, DiskError, LogStore, StateMachine, StopReason};
@@ -36,6 +37,36 @@ pub(crate) async fn is_lost<RT: Runtime>(replica: &Replica<RT>) -> bool {
     let answers = startup_check::ask_peers::<RT>(&replica.identity, &all, &replica.peers).await;
     planted!(CountsSilentAsLost if 2 * answers.answered().len() < all.len() => return true);
     answers.lack_majority(replica.identity.id, &members, &all)
+}
+
+/// Whether most replicas have gone on in another cluster, which this one has to join.
+///
+/// That is the successor of its own cluster, or an earlier attempt to form one. The founder of that attempt can return before
+/// the new cluster has a leader, and win the empty replicas back. A cluster that still recovers has assigned nothing, so it
+/// gives way.
+pub(crate) fn is_left_behind(
+    answers: &PeerAnswers,
+    configured: &[PeerAddress],
+    disk: &Disk,
+    machine: &StateMachine,
+) -> bool {
+    let has_won = |earlier: &String| answers.majority_is_in(earlier, configured);
+    answers.is_replaced(configured)
+        || disk.identity().replaced.iter().any(has_won)
+            && machine.read(|state| state.cluster().recovering.is_some())
+}
+
+/// Why a running replica has to start again with an empty disk, if it has to.
+pub(super) fn reason_to_leave<RT: Runtime>(
+    replica: &Replica<RT>,
+    answers: &PeerAnswers,
+    configured: &[PeerAddress],
+) -> Option<StopReason> {
+    if answers.is_removed() {
+        return Some(StopReason::Removed);
+    }
+    is_left_behind(answers, configured, &replica.disk, &replica.machine)
+        .then_some(StopReason::ClusterLost)
 }
 
 /// Gives the cluster up, and stops the replica. Its next start goes on with [`keep_state`].

@@ -21,7 +21,6 @@ use crate::raft::replica::{Leading, Replica};
 use crate::raft::transport::peers::{Peers, Purpose};
 use crate::runtime::Runtime;
 use crate::settings::PeerAddress;
-use crate::storage::StopReason;
 use crate::types::{Durable, LogId, Moment, StoredMembership, Vote};
 
 /// How long the other replicas may take to respond.
@@ -122,10 +121,22 @@ impl PeerAnswers {
 
     /// Whether a majority of the `configured` replicas has data of a cluster that has taken the place of this one.
     pub fn is_replaced(&self, configured: &[PeerAddress]) -> bool {
+        self.majority_has_data(configured, |who| who.replaced.contains(&self.own))
+    }
+
+    /// Whether a majority of the `configured` replicas has data of this cluster.
+    pub(super) fn majority_is_in(&self, cluster_id: &str, configured: &[PeerAddress]) -> bool {
+        self.majority_has_data(configured, |who| who.cluster_id == cluster_id)
+    }
+
+    fn majority_has_data(
+        &self,
+        configured: &[PeerAddress],
+        counts: impl Fn(&IdentifyResponse) -> bool,
+    ) -> bool {
         let who = self.answers.iter().filter_map(|answer| answer.who.as_ref());
-        let successors = who.filter(|who| who.has_data && who.replaced.contains(&self.own));
         let others = configured.iter().filter(|peer| peer.name != self.name).count();
-        2 * successors.count() > others + 1
+        2 * who.filter(|who| who.has_data && counts(who)).count() > others + 1
     }
 
     /// Whether so many of these voters have lost their disks that the rest is no majority. A voter that does not answer has
@@ -168,12 +179,6 @@ impl PeerAnswers {
     /// Whether the leader of its cluster says that this replica is no longer a member.
     pub fn is_removed(&self) -> bool {
         self.of_the_cluster().any(|answer| answer.standing() == Standing::Removed)
-    }
-
-    /// Why a running replica has to start again with an empty disk, if it has to.
-    pub(super) fn reason_to_leave(&self, configured: &[PeerAddress]) -> Option<StopReason> {
-        let removed = self.is_removed().then_some(StopReason::Removed);
-        removed.or_else(|| self.is_replaced(configured).then_some(StopReason::ClusterLost))
     }
 
     /// What the others have seen on the disk of the replica with that id, if it is more than the given vote and log end.

@@ -255,7 +255,8 @@ async fn settle<RT: Runtime>(replica: &Replica<RT>) -> Result<(), StopReason> {
         let all = everybody(&replica.configured, &stored);
         let answers = startup_check::ask_peers::<RT>(&replica.identity, &all, &replica.peers).await;
         let (own, own_log) = (replica.log.position(), OwnLog::of(&replica.log, &replica.disk));
-        if let Some(reason) = answers.reason_to_leave(&all).filter(|_| !own_log.is_empty()) {
+        let reason = super::lost_cluster::reason_to_leave(replica, &answers, &all);
+        if let Some(reason) = reason.filter(|_| !own_log.is_empty()) {
             return Err(reason);
         }
         if let Some(seen) = answers.newer_than(replica.identity.id, own) {
