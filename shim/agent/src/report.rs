@@ -128,6 +128,8 @@ pub async fn report_twice(
     }
     if report.differences.iter().any(|difference| difference.alive) {
         sleep(apart).await;
+        // Otherwise this report would bring back a pod that has ended in the pause, even if an operator has released it.
+        reconciler.find_running().await;
         let before = std::mem::replace(&mut report, once(session, reconciler, visibility).await?.0);
         let all = report.differences.len();
         report.differences.retain(|now| {

@@ -308,7 +308,8 @@ pub struct Node {
     pub skipped: Option<Revision>,
     /// A machine was retired, and has not reported since.
     pub awaits_retired: bool,
-    /// When a machine was last retired, or a boot was followed by another. A report that began earlier is out of date.
+    /// When a machine was last retired, a boot was followed by another, or an operator released an address. A report that
+    /// began earlier is out of date.
     pub reports_from: Option<Revision>,
     /// It had addresses that this state lacks, because that comes from a settings backup. Its next complete report or its
     /// retirement clears this.

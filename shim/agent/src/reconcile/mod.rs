@@ -323,11 +323,7 @@ impl Reconciler {
         let here = ThisNode::of(session, earlier_names::before(&session.node, &ledger.records));
         let records = decisions::of_records(&here, &ledger.records, &[]);
         let recorded = Recorded::of(&records, &here);
-        let listing = self.runtimes.list().await.unwrap_or_else(|error| {
-            tracing::error!(%error, "cannot list the pod sandboxes of the container runtime");
-            None
-        });
-        self.running = listing.as_ref().map(Listing::running).unwrap_or_default();
+        let listing = self.find_running().await;
         // No listing shows that a claim is unused: its pod may be unknown, or about to start.
         let may_run = |record: &Record| {
             self.running.has(record, &session.boot_id)
@@ -336,6 +332,16 @@ impl Reconciler {
         };
         self.has_running_pods = listing.as_ref().map(|_| ledger.records.iter().any(may_run));
         Ok(self.check_visibility(listing.as_ref(), &recorded, here.now_ns, session.left()).await)
+    }
+
+    /// Notes which sandboxes run now. Without an answer of the runtime, none is known to run.
+    pub(crate) async fn find_running(&mut self) -> Option<Listing> {
+        let listing = self.runtimes.list().await.unwrap_or_else(|error| {
+            tracing::error!(%error, "cannot list the pod sandboxes of the container runtime");
+            None
+        });
+        self.running = listing.as_ref().map(Listing::running).unwrap_or_default();
+        listing
     }
 
     /// The listings of a pass. The kubelet is asked only if a claim needs its answer.

@@ -13,9 +13,9 @@ use crate::index::stored::Write;
 use crate::index::vm::is_of_unknown_vm;
 use crate::model::command::{Collect, Release, ReportedAddress};
 use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
-use crate::model::record::{Allocation, Assigned, Fence, is_same_address};
+use crate::model::record::{Allocation, Assigned, Fence, Node, is_same_address};
 use crate::model::replay::Old;
-use crate::model::types::{AddressKey, AttachmentKey, Revision, Stamp};
+use crate::model::types::{AddressKey, AttachmentKey, NodeKey, Revision, Stamp};
 use crate::rules::apply::Apply;
 
 impl Apply<'_> {
@@ -95,7 +95,16 @@ impl Apply<'_> {
         let released = self.end_unseen(&found, EventKind::Released);
         // Not a later stamp: the fence becomes the floor of a node that may be alive.
         self.fence_forced(attachment, found.latest);
+        self.outdate_reports_of(&attachment.node);
         Ok(Done::Released(released))
+    }
+
+    /// A report of a running pod undoes an operator's release. One that was on its way cannot tell whether the pod still runs.
+    fn outdate_reports_of(&mut self, key: &NodeKey) {
+        if let Some(node) = self.state.nodes.get(key).filter(|_| self.state.has_version_5()) {
+            let node = Node { reports_from: Some(self.at.revision), ..node.clone() };
+            self.write(Write::Node(key.clone(), Some(node)));
+        }
     }
 
     /// The allocation, if this node may release it: unchanged, not newer than the stamp, and made
