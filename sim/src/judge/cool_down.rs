@@ -4,7 +4,7 @@ use super::Finding;
 use super::causes::{first_cause, is_reclaimed};
 use super::history::{RunHistory, name};
 use super::ownership::OwnerChange;
-use crate::event::Attachment;
+use crate::event::{Action, Answer, Attachment, Moment};
 
 /// A pool that has no other free address gives out a resting one after this time, however long its cool-down is.
 pub(super) const FORCED_MS: u64 = 5_000;
@@ -40,6 +40,9 @@ fn reused_too_early(history: &RunHistory, change: &OwnerChange) -> Option<Findin
     let released = released_by.and_then(|call| history.calls.get(&call)).map(|call| call.began);
     // The earliest possible release: the address rested at most since then.
     let since = released.or_else(|| first_cause(history, owned, change))?;
+    if has_released_since(history, owner, change, since) {
+        return None;
+    }
     let pools = history.pools.iter().filter(|pool| pool.addresses.contains(&change.address));
     let rest_ms = pools.map(|pool| pool.cool_down_ms).min()?.min(FORCED_MS);
     let rested = change.source.at.saturating_sub(since);
@@ -54,5 +57,26 @@ fn reused_too_early(history: &RunHistory, change: &OwnerChange) -> Option<Findin
             rested / 1_000_000,
             name(&owned.owner)
         ),
+    })
+}
+
+/// Whether the new owner's pod has released the address itself, and not before the other owner. Then it had two owners, as after
+/// old volumes, and returns to the last one.
+fn has_released_since(
+    history: &RunHistory,
+    owner: &Attachment,
+    change: &OwnerChange,
+    since: Moment,
+) -> bool {
+    let others = history.rivals_of(owner).filter_map(|add| match &add.action {
+        Action::Add { attachment, .. } => Some(attachment),
+        _ => None,
+    });
+    let mut releases = others.chain([owner]).flat_map(|sandbox| history.releases_of(sandbox));
+    releases.any(|call| match &call.ended {
+        Some((at, Answer::Released { addresses, .. })) => {
+            (since..=change.source.at).contains(at) && addresses.contains(&change.address)
+        }
+        _ => false,
     })
 }

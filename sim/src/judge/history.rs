@@ -115,8 +115,8 @@ pub(super) struct RunHistory {
     pub newest: Revision,
     /// When faults ended.
     pub faults_over: Option<Moment>,
-    /// When a node has lost its state folder.
-    pub state_folder_lost: Option<Moment>,
+    /// When a node has last lost files of its state folder.
+    pub node_files_lost: Option<Moment>,
     pub settled: Option<Moment>,
     /// The last state of each replica.
     pub holdings: BTreeMap<String, (Moment, ReplicaState)>,
@@ -220,7 +220,7 @@ impl RunHistory {
     fn fault_begins(&mut self, kind: &str) {
         match kind {
             "link-duplicating" => self.duplicated = true,
-            "node-state-lost" => self.state_folder_lost = Some(self.now),
+            "node-state-lost" | "node-files" => self.node_files_lost = Some(self.now),
             _ => {}
         }
     }

@@ -48,7 +48,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
         return Vec::new();
     }
     // Without its own file, the plugin cannot know that no DEL has ended the ADD, so it does not try it in a new epoch.
-    if history.state_folder_lost.is_some_and(|at| at >= call.began) {
+    if history.node_files_lost.is_some_and(|at| at >= call.began) {
         return Vec::new();
     }
     let message = format!(
