@@ -1,7 +1,5 @@
 //! Runs many seeds on several threads, until all are done or enough have failed.
 
-use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -48,28 +46,28 @@ pub struct FailedSeed {
     pub message: String,
 }
 
-/// Runs the seeds until all are done or `enough` have broken a guarantee. Calls `progress` after each of them.
+/// Runs the plans until all are done or `enough` have broken a guarantee. Calls `progress` after each of them.
 pub fn run(
-    seeds: Range<u64>,
+    plans: impl Iterator<Item = Plan> + Send,
     threads: usize,
     enough: usize,
     progress: impl Fn(&CampaignReport) + Sync,
 ) -> CampaignReport {
     let started = Instant::now();
-    let next = AtomicU64::new(seeds.start);
+    let next = Mutex::new(plans);
     let report = Mutex::new(CampaignReport::default());
     std::thread::scope(|scope| {
         for _ in 0..threads.max(1) {
             scope.spawn(|| {
                 loop {
-                    let seed = next.fetch_add(1, Relaxed);
-                    if seed >= seeds.end || report.lock().has_enough(enough) {
+                    let plan = next.lock().next();
+                    let Some(plan) = plan.filter(|_| !report.lock().has_enough(enough)) else {
                         return;
-                    }
-                    let run = run::run(&Plan::draw(seed));
+                    };
+                    let run = run::run(&plan);
                     let mut report = report.lock();
                     report.took = started.elapsed();
-                    report.add(seed, run);
+                    report.add(plan.seed, run);
                     progress(&report);
                 }
             });

@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    quorate_sim::program::main()
+    quorate_sim::program::main(|_| true)
 }

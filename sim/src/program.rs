@@ -76,8 +76,8 @@ const ABORTED: u8 = 3;
 /// Exit code of a campaign that has not tested everything.
 const UNPROVEN: u8 = 2;
 
-/// Runs what the command line asks for.
-pub fn main() -> ExitCode {
+/// Runs what the command line asks for. A campaign leaves out the seeds whose plans are not `wanted`.
+pub fn main(wanted: impl Fn(&Plan) -> bool + Send) -> ExitCode {
     let arguments = match parse() {
         Ok(arguments) => arguments,
         Err(code) => return code,
@@ -88,7 +88,7 @@ pub fn main() -> ExitCode {
         .with_ansi(std::io::stderr().is_terminal())
         .with_timer(SimulatedTime)
         .init();
-    start(&arguments).unwrap_or_else(|error| {
+    start(&arguments, wanted).unwrap_or_else(|error| {
         drop(writeln!(std::io::stderr(), "Error: {error:#}"));
         ExitCode::from(ABORTED)
     })
@@ -124,7 +124,7 @@ fn log_filter() -> EnvFilter {
     EnvFilter::try_from_env("QUORATE_LOG").unwrap_or_else(|_unset| EnvFilter::new("off"))
 }
 
-fn start(arguments: &Arguments) -> Result<ExitCode> {
+fn start(arguments: &Arguments, wanted: impl Fn(&Plan) -> bool + Send) -> Result<ExitCode> {
     match plan(arguments)? {
         Some(plan) if arguments.print_plan => {
             let shrunk = arguments.shrink.then(|| shrink::shrink(&plan, |_| {})).flatten();
@@ -134,7 +134,7 @@ fn start(arguments: &Arguments) -> Result<ExitCode> {
         }
         Some(plan) => run_one(arguments, &plan),
         None if !arguments.saved.is_empty() => run_saved(&arguments.saved),
-        None => run_campaign(arguments),
+        None => run_campaign(arguments, wanted),
     }
 }
 
@@ -194,7 +194,7 @@ fn exit_code(verdict: RunVerdict) -> ExitCode {
     }
 }
 
-fn run_campaign(arguments: &Arguments) -> Result<ExitCode> {
+fn run_campaign(arguments: &Arguments, wanted: impl Fn(&Plan) -> bool + Send) -> Result<ExitCode> {
     let base = arguments.base.unwrap_or_else(|| u64::from(rand::random::<u32>()) << 16);
     let threads = arguments
         .threads
@@ -202,9 +202,9 @@ fn run_campaign(arguments: &Arguments) -> Result<ExitCode> {
         .unwrap_or(1);
     let mut out = std::io::stdout();
     writeln!(out, "Running {} seeds from {base} on {threads} threads", arguments.seeds)?;
-    let seeds = base..base.saturating_add(arguments.seeds);
+    let plans = (base..u64::MAX).map(Plan::draw).filter(wanted).take(arguments.seeds.try_into()?);
     let enough = if arguments.first { 1 } else { campaign::ENOUGH };
-    let report = campaign::run(seeds, threads, enough, progress(arguments));
+    let report = campaign::run(plans, threads, enough, progress(arguments));
     print_campaign(&mut out, arguments, &report)
 }
 

@@ -7,7 +7,7 @@ use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 
 use quorate_bugs::Bug;
-use quorate_sim::plan::Plan;
+use quorate_sim::plan::{Disaster, Plan};
 use quorate_sim::run;
 
 /// Names the bug of this process.
@@ -31,7 +31,35 @@ fn main() -> ExitCode {
     };
     drop(writeln!(err, "THIS SIMULATION HAS A PLANTED BUG: {}", bug.name()));
     bug.plant();
-    quorate_sim::program::main()
+    quorate_sim::program::main(|plan| may_show(bug, plan))
+}
+
+/// Whether a plan has the part that a bug needs. Without this choice, a campaign would miss the rare ones by chance.
+fn may_show(bug: Bug, plan: &Plan) -> bool {
+    let has_old_volumes = matches!(plan.disaster, Some(Disaster::OldVolumes { .. }));
+    match bug {
+        Bug::ForgetsSilentNodes | Bug::TrustsRestartedCluster => has_old_volumes,
+        Bug::LostImportsStartNothing => has_old_volumes && plan.whereabouts.is_some(),
+        Bug::IgnoresGoneLaunchers => plan.whereabouts.is_some_and(|it| it.has_stray_vm),
+        Bug::TrustsRetiredMachine => plan.enrols && plan.disaster.is_some() && !has_old_volumes,
+        Bug::PrintsOutdatedAddress => plan.claims.is_some() && plan.disaster.is_some(),
+        Bug::IgnoresShownAddresses | Bug::SkipsReadyNode => plan.healings > 0,
+        Bug::CountsSilentAsLost
+        | Bug::FormsWithMinority
+        | Bug::IgnoresOldVoters
+        | Bug::MixesOrigins => plan.losses > 0,
+        Bug::AssignsIdleSubnet
+        | Bug::ReleasesUsedSubnet
+        | Bug::KeepsSubnetsOfBackup
+        | Bug::GivesNetworkEnds => plan.racks.is_some(),
+        Bug::GivesDisputedAddress
+        | Bug::AssignsGapsFirst
+        | Bug::AssignsLowerHalf
+        | Bug::KeepsAnswerOfImport
+        | Bug::TrustsUnreportedNode
+        | Bug::ForgetsDoubt => plan.skips_running_node,
+        _ => true,
+    }
 }
 
 /// Runs a campaign for each bug, with the arguments of this process, until the bug is found.

@@ -405,11 +405,13 @@ impl SkippedNode {
 
     /// Ends the pods of the second node. Every pod of the silent node must run then, with nothing to clean up.
     async fn end_conflicts(&mut self) -> Result<(), GaveUp> {
+        // So far, the doubt has guarded the disputed addresses too.
+        self.cluster.accept_risks(|_| true).await?;
+        self.add_all().await?;
         for rival in &mut self.rivals {
             rival.end().await;
         }
         world::until(PAUSE, || self.rival.files().spool().is_empty()).await;
-        self.cluster.accept_risks(|_| true).await?;
         self.add_all().await?;
         self.rival.kill_agent();
         self.pods.iter().find(|pod| pod.address.is_none()).map_or(Ok(()), |pod| {
@@ -456,16 +458,15 @@ impl Pod {
         let config = json!({"ipam": {"space": SILENT, "pools": [SILENT], "liveMigration": true}});
         let call = CniCall { config, pod, requested, ..CniCall::default() };
         let is_target = self.is_back && matches!(self.returns, Return::NextLauncher);
+        let has_ended = self.is_back && self.address.is_none();
         let attempt = async |_wire| {
             match self.node.add(&attachment, call.clone()).await {
                 Ok(mut addresses) => return Ok(addresses.pop_first()),
                 Err("RECOVERING") => cluster.record_step(WAITS),
                 // No other pod has the address of one that has run all the time.
-                Err("ADDRESS_TAKEN") if self.is_back && self.address.is_none() => {
-                    cluster.record_step(DISPUTED)
-                }
-                // The target of a migration never probes.
-                Err(IN_DOUBT) if is_target && cluster.doubts_a_node() => {
+                Err("ADDRESS_TAKEN") if has_ended => cluster.record_step(DISPUTED),
+                // The target of a migration never probes, and a pod that has ended has no claim to its address.
+                Err(IN_DOUBT) if (is_target || has_ended) && cluster.doubts_a_node() => {
                     cluster.record_step(DOUBTED)
                 }
                 Err(ADDRESS_IN_USE) => {

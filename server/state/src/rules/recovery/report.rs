@@ -136,7 +136,8 @@ impl Apply<'_> {
         let mut node = self.state.nodes.get(key).cloned().unwrap_or_default();
         node.awaits_retired &= !self.state.is_first_since_retired(report);
         let counts = self.state.speaks_for_node(report);
-        planted!(TrustsRetiredMachine => let is_complete = is_complete || report.records.is_empty());
+        planted!(TrustsRetiredMachine => let is_complete = is_complete || !counts);
+        planted!(TrustsRetiredMachine => let counts = true);
         // An incomplete report does not undo a complete one, nor an operator's decision.
         if counts && (is_complete || status.is_some_and(|it| it != ReportStatus::Done)) {
             (node.reported, node.waits, node.opened) =
