@@ -176,6 +176,23 @@ async fn an_import_without_a_namespace_prevents_pinning_only_while_its_sandbox_m
 }
 
 #[tokio::test]
+async fn the_second_comparison_reports_what_runs_then() {
+    let node = Node::new();
+    let netns = node.netns.alive("late");
+    node.write(&node.record("late", &netns));
+    node.cluster.state().next_differences = vec![vec![difference("late", None)]; 2];
+    let runtime = node.runtime(&[ready("late", &netns.path)]);
+    // It has not listed the sandboxes before the first comparison.
+    let (mut session, mut reconciler) = (node.session(), node.reconciler_of(&runtime));
+    report_twice(&mut session, &mut reconciler, &Visibility::default(), Duration::ZERO)
+        .await
+        .unwrap();
+    let parts = node.cluster.state().reports.clone();
+    let runs = Vec::from_iter(parts.iter().flat_map(|part| &part.claims).map(|it| it.running));
+    assert_eq!(runs, [false, true]);
+}
+
+#[tokio::test]
 async fn a_running_container_with_another_boot_id_prevents_pinning() {
     let node = Node::new();
     let mut alive = node.record("alive", &node.netns.alive("alive"));
