@@ -43,11 +43,16 @@ fn may_show(bug: Bug, plan: &Plan) -> bool {
         Bug::IgnoresGoneLaunchers => plan.whereabouts.is_some_and(|it| it.has_stray_vm),
         Bug::TrustsRetiredMachine => plan.enrols && plan.disaster.is_some() && !has_old_volumes,
         Bug::PrintsOutdatedAddress => plan.claims.is_some() && plan.disaster.is_some(),
-        Bug::IgnoresShownAddresses | Bug::SkipsReadyNode => plan.healings > 0,
-        Bug::CountsSilentAsLost
-        | Bug::FormsWithMinority
-        | Bug::IgnoresOldVoters
-        | Bug::MixesOrigins => plan.losses > 0,
+        Bug::TrustsNewPool | Bug::TrustsNewRange => plan.whereabouts.is_some(),
+        Bug::FreesClaimsOfOldName => plan.has_careless_claims,
+        Bug::RunsAbandonedRelease | Bug::StampsLateRelease | Bug::PassesOnClaimInUse => {
+            plan.claims.is_some()
+        }
+        Bug::TrustsSkippedProbe => plan.probes,
+        Bug::IgnoresShownAddresses | Bug::SkipsReadyNode | Bug::FormsWithMinority => {
+            plan.healings > 0
+        }
+        Bug::CountsSilentAsLost | Bug::IgnoresOldVoters | Bug::MixesOrigins => plan.losses > 0,
         Bug::AssignsIdleSubnet
         | Bug::ReleasesUsedSubnet
         | Bug::KeepsSubnetsOfBackup

@@ -56,6 +56,7 @@ impl State {
     }
 
     fn rival_pod(&self, own: &Allocation, held: &Assigned) -> Option<Rival> {
+        planted!(GivesDisputedAddress => return None);
         let (space, address) = (&held.pool.space, held.address.addr());
         let mut owners = self.owners_of(space, address).map(Packed::unpack);
         (self.is_shared(space, address) && owners.any(|other| !self.is_related(own, &other)))
