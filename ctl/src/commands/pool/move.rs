@@ -66,10 +66,9 @@ enum MoveError {
     )]
     DeclaredSubnets { pool: String, old: String },
     #[error(
-        "pool {pool} was not moved: the new network overlaps that of pool {other}. If they are meant to share it, \
-         change the cidr in a file or object, and add `movedFrom: {old}`"
+        "pool {pool} was not moved: the new network overlaps that of pool {other}. Choose another network"
     )]
-    Overlap { pool: String, other: String, old: String },
+    Overlap { pool: String, other: String },
     #[error(
         "pool {0} already has this network, with other settings: change them with `quoratectl pool update`"
     )]
@@ -143,12 +142,9 @@ fn check_is_free(
     });
     match overlapping.next() {
         None => Ok(()),
-        Some(other) => Err(MoveError::Overlap {
-            pool: pool.to_string(),
-            other: other.name.clone(),
-            old: old.cidr.clone(),
+        Some(other) => {
+            Err(MoveError::Overlap { pool: pool.to_string(), other: other.name.clone() }.into())
         }
-        .into()),
     }
 }
 

@@ -49,6 +49,14 @@ impl PoolEntry {
         if self.span.size() == 0 { Vec::new() } else { without(self.span, self.exclude.iter()) }
     }
 
+    /// Whether another pool of the same space and family has one of its addresses.
+    pub(crate) fn shares_addresses_with(&self, other: &PoolEntry) -> bool {
+        let own = self.parts();
+        let meets =
+            |part: &Span| own.iter().any(|it| it.intersection(part.first, part.last).is_some());
+        other.parts().iter().any(meets)
+    }
+
     /// Number of subnets that a parent has room for, without those that it excludes.
     pub(crate) fn subnet_capacity(&self) -> u128 {
         let Some(parent) = Division::of(&self.pool.spec) else { return 0 };

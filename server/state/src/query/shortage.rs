@@ -171,7 +171,8 @@ impl Shortage {
                 let wider = cidr.supernet().filter(|_| pool.name != cidr.to_string())?;
                 let space = option_of_space(&pool.space);
                 format!(
-                    "If all of {wider} is yours, run `quoratectl pool update {}{space} --cidr {wider}`",
+                    "If all of {wider} is yours, run `quoratectl pool update {}{space} --cidr {wider}`, or change the \
+                     cidr in its file or object if it has one",
                     pool.name
                 )
             }

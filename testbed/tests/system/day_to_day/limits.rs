@@ -92,10 +92,7 @@ async fn settings_of_other_plugins_are_taken_and_can_be_saved() -> Result<()> {
             "{cidr: 10.64.0.8/31, group: rail, nodes: [local/n], gateway: 10.64.0.9}",
         ],
     )?;
-    has(
-        &run(&cluster, "pool update bank --exclude 10.47.0.3-10.47.0.9")?.1,
-        &["10.47.0.3/32 is outside 10.74.0.0/24"],
-    )?;
+    refused(&cluster, "pool update bank --exclude 10.47.0.3-10.47.0.9", "is outside 10.74.0.0/24")?;
     let node = cluster.node("n")?;
     let [others, rail] = ["others", "rail"].map(|pool| plugin(&node, cluster.binaries(), &[pool]));
     let others = others?;

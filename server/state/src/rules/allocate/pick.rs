@@ -131,7 +131,10 @@ impl<'s, 'a> Search<'s, 'a> {
                 Some((slot, holding.min_by_key(|choice| choice.disabled)?))
             })
             .ok_or_else(|| {
-                let open = slots.iter().enumerate().filter(|(slot, _)| !served(*slot));
+                // If its slot has an address already, the other ranges are not the reason.
+                let is_second = slots.iter().flatten().any(|choice| choice.can_hold(address));
+                let open =
+                    slots.iter().enumerate().filter(|(slot, _)| !served(*slot) && !is_second);
                 let open: Vec<&Choice> = open.flat_map(|(_, choices)| choices).collect();
                 Refusal::AddressOutsidePools { address, ranges: describe_ranges(&open, address) }
             })?;

@@ -15,6 +15,7 @@ use ipnet::IpNet;
 
 use crate::index::intervals::exclusions;
 use crate::index::packed::Packed;
+use crate::index::pools::PoolEntry;
 use crate::index::space::{kept_out, next_hops};
 use crate::index::state::State;
 use crate::index::stored::Write;
@@ -178,8 +179,14 @@ impl State {
     /// Number of addresses in use that keep a pool from being deleted: those that it gave, or those
     /// that it hands out if these are more. After a recovery, another pool may stand as their giver.
     /// A parent counts those of its subnets too.
+    ///
+    /// The pool of a range counts only what it gave. After the range was widened, it would otherwise stay for ever.
     pub(crate) fn in_use(&self, key: &PoolKey) -> u64 {
-        let entry = self.pools.get(key).filter(|_| !self.replays(Old::CountsOnlyGiven));
+        let is_of_range = |it: &PoolEntry| it.pool.inline && !it.is_subnet && self.has_version_5();
+        let entry = self
+            .pools
+            .get(key)
+            .filter(|it| !self.replays(Old::CountsOnlyGiven) && !is_of_range(it));
         let covered =
             entry.map_or(0, |entry| self.taken_in(&key.space, entry.span, &entry.exclude).0);
         let of_subnets = self.members(key, None).map(|it| self.allocations.given(&it.spec.key));
@@ -231,10 +238,12 @@ impl State {
         let Some(old) = old.filter(|old| old != cidr) else { return Ok(()) };
         let problem = if key.name == old.to_string() {
             "the pool is named after its network. Create another pool instead".to_owned()
+        } else if old.contains(cidr) {
+            narrower_than(old)
         } else if !cidr.contains(&old) {
             format!(
-                "it does not contain {old}. To use fewer addresses, set the first and last one. To move the pool, run \
-                 `quoratectl pool move`, or add `movedFrom: {old}` to its file or object"
+                "it does not contain {old}. To move the pool, run `quoratectl pool move`, or add `movedFrom: {old}` to \
+                 its file or object"
             )
         } else if self.replays(Old::NoWidening) {
             "pools could not be widened yet".to_owned()
@@ -255,6 +264,7 @@ impl State {
         }
         usable_span(*cidr, Bounds::from(spec))?;
         check_exclusions(*cidr, exclude)?;
+        self.check_exclusions_apply(spec)?;
         if let Some(gateway) = gateway {
             self.check_gateway(*cidr, *gateway)?;
         }
@@ -275,6 +285,23 @@ impl State {
             }
         }
         Ok(())
+    }
+
+    /// Refuses a new exclusion outside the pool. It is most likely mistyped, and the addresses that were meant would be assigned.
+    /// Stored ones may stay, also those that a recovery declares again.
+    fn check_exclusions_apply(&self, spec: &PoolSpec) -> Result<(), Refusal> {
+        if !self.has_version_5() || self.cluster.recovering.is_some() {
+            return Ok(());
+        }
+        let cidr = spec.cidr;
+        let stored = self.pool(&spec.key).filter(|old| cidr.contains(&old.spec.cidr));
+        let is_stray = |out: &&IpNet| {
+            !cidr.contains(*out)
+                && !out.contains(&cidr)
+                && stored.is_none_or(|old| !old.spec.exclude.contains(out))
+        };
+        let Some(stray) = spec.exclude.iter().find(is_stray) else { return Ok(()) };
+        Err(invalid("exclude", stray, &format!("is outside {cidr}: correct it, or leave it out")))
     }
 
     /// The owner that keeps an address from becoming a router's. A pod that only the backup has does not
@@ -306,4 +333,12 @@ impl State {
         };
         Err(Refusal::BadRange { field: "gateway", value: gateway.to_string(), problem })
     }
+}
+
+/// Why a pool cannot get a part of its network. A file may lag behind a widening by hand.
+fn narrower_than(present: IpNet) -> String {
+    format!(
+        "it has {present}, and cannot be narrowed. Keep that cidr, also in its file or object. To use fewer addresses, \
+         set the first and last one"
+    )
 }

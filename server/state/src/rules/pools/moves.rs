@@ -17,6 +17,7 @@ use crate::model::record::Pool;
 use crate::model::types::PoolKey;
 use crate::rules::apply::Apply;
 use crate::rules::pools::layout::invalid;
+use crate::rules::pools::narrower_than;
 
 /// Room in the name of a remainder for `-old` and a number.
 const SUFFIX_BYTES: usize = 16;
@@ -68,10 +69,15 @@ impl State {
         let (from, to) = (old.cidr, new.cidr);
         let problem = if old.key.name == from.to_string() {
             "the pool is named after its network. Create another pool instead".to_owned()
-        } else if from.contains(&to) || to.contains(&from) {
+        } else if !old.placement.former_name.is_empty() && self.has_version_5() {
+            let name = &old.placement.former_name;
             format!(
-                "it overlaps {from}, so this is not a move. Widen the pool, or set its first and last address"
+                "it holds the old network of pool {name} until its pods have ended. Move pool {name} instead"
             )
+        } else if from.contains(&to) {
+            narrower_than(from)
+        } else if to.contains(&from) {
+            format!("it contains {from}, so this is not a move. Widen the pool")
         } else if from.addr().is_ipv4() != to.addr().is_ipv4() {
             format!("{from} is of the other IP version. Create another pool instead")
         } else {

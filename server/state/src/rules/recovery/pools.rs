@@ -25,7 +25,7 @@ impl State {
         let named = self.pools(None, None).filter_map(|pool| {
             Some(pool.spec.key.beside(pool.stands_for.as_ref().filter(|it| !it.is_empty())?))
         });
-        named.filter(|key| self.pool(key).is_none()).collect()
+        named.filter(|key| self.pool(key).is_none() && !self.is_group(key)).collect()
     }
 
     /// The stand-ins whose place a pool takes.
@@ -103,25 +103,25 @@ impl State {
     /// The pools that share an address with a definition, although one of the two is limited. One that is named after its network
     /// may do that in a recovery.
     fn rivals_of<'a>(&'a self, spec: &'a PoolSpec) -> impl Iterator<Item = &'a Arc<Pool>> {
-        let parts = PoolEntry::of(spec.clone(), None).parts();
+        let own = PoolEntry::of(spec.clone(), None);
         let is_rival = move |other: &&PoolEntry| {
             let theirs = &other.pool.spec;
             let is_open = theirs.key.name == theirs.cidr.to_string()
                 && theirs.placement == Placement::default();
-            let meets = |part: &Span| {
-                parts.iter().any(|it| it.intersection(part.first, part.last).is_some())
-            };
             (spec.placement.is_limited() || theirs.placement.is_limited())
                 && !other.is_subnet
                 && !is_open
                 && theirs.key.name != spec.placement.group
-                && other.parts().iter().any(meets)
+                && own.shares_addresses_with(other)
         };
         self.overlapping(spec).filter(is_rival).map(|entry| &entry.pool)
     }
 
     /// The other stored pools whose networks overlap that of a definition.
-    fn overlapping<'a>(&'a self, spec: &'a PoolSpec) -> impl Iterator<Item = &'a PoolEntry> {
+    pub(crate) fn overlapping<'a>(
+        &'a self,
+        spec: &'a PoolSpec,
+    ) -> impl Iterator<Item = &'a PoolEntry> {
         let index = self.family_index(&spec.key.space, Span::of_net(spec.cidr).family);
         let names = index
             .into_iter()

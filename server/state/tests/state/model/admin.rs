@@ -2,11 +2,12 @@
 
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use quorate_state::command::{DeclaredPool, PoolSpec, ReservationSpec};
 use quorate_state::types::{Order, PoolKey, Revision};
 
 use super::probe::is_of_probe;
-use super::range::{Bounds, is_own};
+use super::range::{Bounds, addresses_of, is_own};
 use super::{Expected, Kind, Model, Pool, is_next_hop};
 
 impl Model {
@@ -83,6 +84,9 @@ impl Model {
     ) -> Result<Expected, Kind> {
         self.check_pool(&spec)?;
         self.check_layout(&spec)?;
+        if let Some(old) = self.pools.get(&spec.key) {
+            self.check_neighbours(old.spec.cidr, &spec)?;
+        }
         let cursor = self.pools.get(&spec.key).and_then(|old| old.cursor);
         let cursor = cursor.filter(|_| spec.order == Order::Sequential);
         self.pools.insert(spec.key.clone(), Pool { spec: spec.clone(), updated, cursor, is_made });
@@ -90,8 +94,29 @@ impl Model {
         Ok(Expected::Pool(spec.key))
     }
 
+    /// A pool that had this network gets no address of a pool that lay beside it.
+    pub(super) fn check_neighbours(&self, old: IpNet, new: &PoolSpec) -> Result<(), Kind> {
+        let own = self.offered(new);
+        let loses = |other: &&PoolSpec| {
+            let was_apart = !old.contains(&other.cidr) && !other.cidr.contains(&old);
+            was_apart
+                && self.parent(other).is_none()
+                && self.offered(other).iter().any(|it| own.contains(it))
+        };
+        let mut others = self.specs(&new.key.space).into_iter().filter(|it| it.key != new.key);
+        let applies = self.version >= 5 && old != new.cidr && new.placement.per_node.is_none();
+        if applies && others.any(|it| loses(&it)) { Err(Kind::BadRange) } else { Ok(()) }
+    }
+
     pub(super) fn check_pool(&self, spec: &PoolSpec) -> Result<(), Kind> {
         Bounds::of(spec).addresses()?;
+        let old = self.pools.get(&spec.key).filter(|old| spec.cidr.contains(&old.spec.cidr));
+        for out in spec.exclude.iter().filter(|_| self.version >= 5) {
+            let excludes_any = addresses_of(spec.cidr).iter().any(|it| out.contains(it));
+            if !excludes_any && old.is_none_or(|old| !old.spec.exclude.contains(out)) {
+                return Err(Kind::BadRange);
+            }
+        }
         if let Some(gateway) = spec.gateway {
             let is_router_of_link =
                 !spec.cidr.addr().is_ipv4() && gateway.to_string().starts_with("fe80:");
@@ -120,7 +145,8 @@ impl Model {
     pub(super) fn delete_pool(&mut self, key: &PoolKey) -> Result<Expected, Kind> {
         let pool = self.pools.get(key).ok_or(Kind::PoolNotFound(key.clone()))?;
         let offered = self.offered(&pool.spec);
-        if offered.iter().any(|one| self.owner(&key.space, *one).is_some()) {
+        let is_of_range = self.version >= 5 && pool.is_made && self.parent(&pool.spec).is_none();
+        if !is_of_range && offered.iter().any(|one| self.owner(&key.space, *one).is_some()) {
             return Err(Kind::PoolInUse);
         }
         let subnets = self.members(key).into_iter().map(|subnet| subnet.key.clone());

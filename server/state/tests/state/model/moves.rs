@@ -16,6 +16,7 @@ impl Model {
     pub(super) fn move_pool(&mut self, new: PoolSpec, updated: Revision) -> Result<Expected, Kind> {
         let old = self.pools[&new.key].spec.clone();
         if old.key.name == old.cidr.to_string()
+            || self.version >= 5 && !old.placement.former_name.is_empty()
             || old.cidr.contains(&new.cidr)
             || new.cidr.contains(&old.cidr)
             || old.cidr.addr().is_ipv4() != new.cidr.addr().is_ipv4()
@@ -31,12 +32,14 @@ impl Model {
         let unused = keys.find(|key| !self.pools.contains_key(key) && self.members(key).is_empty());
         let rest =
             earlier.map(|it| it.key.clone()).or(unused).expect("sequences have fewer networks");
+        let leaves = earlier.is_none().then_some(old.cidr);
         self.exchange(&new.key, &rest);
         let mut remainder = PoolSpec { key: rest.clone(), disabled: true, ..old };
         remainder.placement.former_name.clone_from(&new.key.name);
         self.pools
             .insert(rest, Pool { spec: remainder.clone(), updated, cursor: None, is_made: false });
         self.check_layout(&new)?;
+        leaves.map_or(Ok(()), |old| self.check_neighbours(old, &new))?;
         self.pools.insert(
             new.key.clone(),
             Pool { spec: new.clone(), updated, cursor: None, is_made: false },

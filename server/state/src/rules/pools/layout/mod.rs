@@ -3,6 +3,7 @@
 //!
 //! Stored pools keep these rules, so a change is compared only with the pools around it.
 
+mod neighbours;
 mod overlap;
 mod subnet;
 
@@ -63,7 +64,11 @@ impl<'a> Layout<'a> {
         for (group, joining) in &self.joining {
             self.check_alike(group, joining)?;
         }
-        self.check_overlaps()
+        self.check_overlaps()?;
+        for spec in self.changed() {
+            self.check_neighbours(spec).map_err(|why| (spec.key.clone(), why))?;
+        }
+        Ok(())
     }
 
     fn changed(&self) -> impl Iterator<Item = &'a PoolSpec> {
