@@ -147,6 +147,8 @@ pub enum Bug {
     TrustsChangedSpace,
     /// The plugin uses an address that is in doubt, although it has not probed.
     IgnoresDoubt,
+    /// A range does not leave out what a deleted pool has kept back.
+    ForgetsFormerPools,
     /// The controller goes on without a node that Kubernetes calls ready.
     SkipsReadyNode,
     /// An empty replica forms a cluster of those that answer, even if they are a minority.

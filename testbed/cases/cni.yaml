@@ -712,14 +712,10 @@ rows:
     steps:
       - {run: ADD a, ips: [10.3.47.3/24, 10.3.47.1/24]}
   - id: C47.pool
-    shows: >-
-      a stored pool does not give a request its own gateway; validate names the command that keeps it from other
-      networks too, while no pod has it as its gateway
+    shows: a stored pool does not give a request its own gateway
     pools: [{name: open, cidr: 10.3.47.0/24}]
     ipam: {pools: [open], gateway: 10.3.47.1}
     steps:
-      - run: validate
-        log: ["ipam.gateway=10.3.47.1 may be assigned to a pod", "pool open", "reservation create 10.3.47.1 --space {row}`"]
       - {run: ADD a, ips: [10.3.47.2/24], silent: [CONFIG_WARNING, reserves]}
   - id: C47.right
     shows: a pool that already excludes these addresses causes no warning
@@ -739,7 +735,6 @@ rows:
     pools: [{name: open, cidr: 10.3.47.0/24}]
     ipam: {pools: [open], routes: [{dst: 0.0.0.0/0, gw: 10.3.47.1}]}
     steps:
-      - {run: validate, log: ["ipam.routes[0].gw=10.3.47.1 may be assigned to a pod"]}
       - {run: ADD a, ips: [10.3.47.2/24], silent: [CONFIG_WARNING]}
   - id: C47.poolbridge
     shows: a stored pool does not give the address that the bridge plugin gives to the bridge
@@ -749,22 +744,23 @@ rows:
     steps:
       - {run: ADD a, ips: [10.3.47.2/24], silent: [CONFIG_WARNING]}
   - id: C47.poolstatic
-    shows: a stored pool can give a static address; only that ADD warns of it
+    shows: nor a static address
     pools: [{name: open, cidr: 10.3.47.0/24}]
     ipam: {pools: [open], addresses: [{address: 10.3.47.1/24}]}
     steps:
-      - {run: validate, log: ["ipam.addresses[0].address=10.3.47.1 may be assigned to a pod"]}
-      - {run: ADD a, ips: [10.3.47.1/24, 10.3.47.1/24], log: ["ipam.addresses[0].address reserves 10.3.47.1", CONFIG_WARNING]}
+      - {run: ADD a, ips: [10.3.47.2/24, 10.3.47.1/24], silent: [CONFIG_WARNING]}
   - id: C47.poolexclude
-    shows: and with exclusions, which are another pool's business, so that this pool is changed
+    shows: nor an address that the network excludes
     pools: [{name: open, cidr: 10.3.47.0/24, first: 10.3.47.7}]
-    ipam: {pools: [open], exclude: [10.3.47.0/29, 10.3.47.16/30]}
+    ipam: {pools: [open], exclude: [10.3.47.0/29, 10.3.47.9]}
     steps:
-      - {run: validate, log: [does not affect pool open]}
-      - run: ADD a
-        ips: [10.3.47.7/24]
-        log: ["pool update open --space {row} --exclude 10.3.47.0/29 --exclude 10.3.47.16/30`", CONFIG_WARNING]
-      - {run: ADD b, ips: [10.3.47.8/24], silent: [CONFIG_WARNING]}
+      - {run: ADD a, ips: [10.3.47.8/24], silent: [CONFIG_WARNING]}
+      - {run: ADD b, ips: [10.3.47.10/24]}
+  - id: C47.dns
+    shows: no pod gets the address of a name server by chance
+    ipam: {subnet: 10.3.47.0/24, dns: {nameservers: [10.3.47.2]}}
+    steps:
+      - {run: ADD a, ips: [10.3.47.3/24], silent: [CONFIG_WARNING]}
   - id: C48
     shows: CHECK compares the previous result with the assigned addresses
     ipam: {subnet: 10.3.48.0/24}

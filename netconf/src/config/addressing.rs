@@ -11,7 +11,7 @@
 //! | `args.cni.pools` | Quorate | the pod's choice among `pools` |
 //! | `network_name`, `space` | whereabouts, Quorate | the address space |
 //! | `enable_overlapping_ranges` | whereabouts | if false, each range gets its own address space |
-//! | `exclude` | whereabouts | applies to all ranges, but not to pools (see `pool_conflicts`) |
+//! | `exclude` | whereabouts | applies to all ranges and pools |
 //! | `gateway` | both | of whereabouts' ranges of the same family, and of host-local's ranges that contain it |
 //! | `routes`, `dns`, `resolvConf`, `addresses` | all | copied into the result |
 //! | `args.cni.ips`, `runtimeConfig.ips`, `CNI_ARGS` `IP` | all | requested addresses |
@@ -22,6 +22,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use quorate_proto::limits::{MAX_LIST, MAX_NAME_BYTES, MAX_SLOTS};
 use quorate_proto::v1;
 
@@ -30,10 +31,10 @@ use super::error::Error;
 use super::fields::Fields;
 use super::network::Network;
 use super::probe::Probe;
-use super::range::{MAX_EXCLUDES, Rules};
+use super::range::{MAX_EXCLUDES, Rules, first_host, same_family};
 use super::remark::{Level, Remark};
 use super::requested::{self, Requested};
-use super::reserved::{PoolConflicts, Reserved};
+use super::reserved::Reserved;
 use super::slots::{Origin, Slots};
 use super::{identity, ignored_keys, pool_choice, result_fields, whereabouts};
 use crate::cni::Version;
@@ -64,7 +65,9 @@ pub struct Addressing {
     /// `dns`.
     pub dns: Dns,
     /// Addresses that stored pools must not assign.
-    pub pool_conflicts: PoolConflicts,
+    pub exclude: Vec<IpNet>,
+    /// `isGateway` or `isDefaultGateway` of the bridge plugin.
+    pub bridge_is_gateway: bool,
 }
 
 impl Addressing {
@@ -100,9 +103,7 @@ impl Addressing {
 
     /// The request of an ADD, without what the node adds to it.
     pub fn request(&self, args: Args) -> v1::AllocateRequest {
-        let hops = self.routes.iter().filter_map(|route| route.gw);
-        let routers: BTreeSet<IpAddr> =
-            hops.chain(self.gateway).chain(self.fixed.iter().filter_map(|ip| ip.gateway)).collect();
+        let name_servers = self.dns.nameservers.iter().filter_map(|text| parse_ip(text));
         // A configured gateway is for one family, and a second slot may have the other.
         let may_lack_gateway = self.gateway.is_none() || self.slots.len() > 1;
         v1::AllocateRequest {
@@ -116,10 +117,26 @@ impl Addressing {
                 uid: args.pod_uid,
             }),
             live_migration: self.live_migration,
-            bridge_is_gateway: self.pool_conflicts.bridge.is_some() && may_lack_gateway,
-            routers: routers.iter().take(MAX_LIST).map(ToString::to_string).collect(),
+            bridge_is_gateway: self.bridge_is_gateway && may_lack_gateway,
+            routers: self.routers().iter().take(MAX_LIST).map(ToString::to_string).collect(),
+            exclude: self.exclude.iter().map(ToString::to_string).collect(),
+            name_servers: name_servers.take(MAX_LIST).map(|ip| ip.to_string()).collect(),
             ..v1::AllocateRequest::default()
         }
+    }
+
+    /// The routers outside the ranges.
+    fn routers(&self) -> BTreeSet<IpAddr> {
+        let hops = self.routes.iter().filter_map(|route| route.gw);
+        hops.chain(self.gateway).chain(self.fixed.iter().filter_map(|ip| ip.gateway)).collect()
+    }
+
+    /// The address that the bridge plugin takes in the network of an assigned address, if it is the gateway and gets none.
+    pub fn bridge_address(&self, given: &v1::Address) -> Option<IpAddr> {
+        let net = parse_cidr(&given.cidr).filter(|_| self.bridge_is_gateway)?;
+        let has_gateway = !given.gateway.is_empty()
+            || self.gateway.is_some_and(|gateway| same_family(net, gateway));
+        first_host(net.trunc()).filter(|_| !has_gateway)
     }
 
     /// Parses the remaining keys, and returns all errors together with what could be read. Unknown keys are errors if
@@ -128,11 +145,8 @@ impl Addressing {
         let Network { version, ipam, top, remarks, add_timeout, .. } = network;
         let mut slots = Slots::default();
         let strict = slots.keep(ipam.flag("strict"));
-        slots.context.rules = Rules {
-            lenient: slots.keep(ipam.flag("lenient")),
-            whole_prefix: slots.keep(ipam.flag("wholePrefix")),
-            off_subnet_gateway: slots.keep(ipam.flag("allowOffSubnetGateway")),
-        };
+        let rules = rules(ipam, &mut slots);
+        slots.context.rules = rules;
         let space = space(ipam, &mut slots);
         let by_convention =
             top.get("args").and_then(|args| args.get("cni")?.get("routes")).cloned();
@@ -162,14 +176,13 @@ impl Addressing {
         let dns = result_fields::dns(ipam, &mut slots.remarks);
         let (fixed, routes, dns) = (slots.keep(fixed), slots.keep(routes), slots.keep(dns));
         reserved.fixed(&fixed);
-        reserved.dns(&dns);
         reserved.stray_routes("args.cni.routes", by_convention.as_ref(), &mut slots.remarks);
         reserved.stray_routes("runtimeConfig.routes", runtime.get("routes"), &mut slots.remarks);
         reserved.settle(&mut slots, &requested, ipam);
-        let rules = slots.context.rules;
-        let addressing = Addressing {
+        let mut addressing = Addressing {
             space,
-            pool_conflicts: reserved.pool_conflicts(&requested),
+            exclude: Vec::new(),
+            bridge_is_gateway: reserved.has_bridge(),
             requested,
             identity: slots.keep(identity),
             live_migration: slots.keep(ipam.flag("liveMigration")),
@@ -180,6 +193,10 @@ impl Addressing {
             dns,
             slots: slots.slots.iter().map(|slot| slot.to_wire(rules)).collect(),
         };
+        if slots.slots.iter().any(|slot| slot.origin == Origin::Pools) {
+            addressing.exclude =
+                slots.keep(reserved.for_pools(&addressing.routers(), &addressing.requested));
+        }
         let (pod, shares) = (&args.pod_name, addressing.live_migration);
         slots.remarks.extend(identity::migration_warning(pod, &addressing.identity, shares));
         slots.remarks.extend(addressing.probe.warning(top, *add_timeout));
@@ -189,10 +206,9 @@ impl Addressing {
             slots.keep(check(&addressing));
             slots.keep(addressing.fits(*version).map_err(Error::from));
         }
-        for remark in slots.remarks.iter_mut().filter(|_| rules.lenient) {
-            remark.level = remark.level.min(Level::Warning);
-        }
-        remarks.append(&mut slots.remarks);
+        let most = if rules.lenient { Level::Warning } else { Level::Ineffective };
+        remarks
+            .extend(slots.remarks.into_iter().map(|it| Remark { level: it.level.min(most), ..it }));
         (addressing, slots.errors)
     }
 
@@ -314,6 +330,13 @@ fn check(addressing: &Addressing) -> Result<(), Error> {
     Ok(())
 }
 
+fn rules(ipam: &mut Fields, slots: &mut Slots) -> Rules {
+    Rules {
+        lenient: slots.keep(ipam.flag("lenient")),
+        whole_prefix: slots.keep(ipam.flag("wholePrefix")),
+        off_subnet_gateway: slots.keep(ipam.flag("allowOffSubnetGateway")),
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::{Addressing, Args, Network, v1};

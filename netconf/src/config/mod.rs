@@ -6,8 +6,7 @@
 //! - [`addressing`]: what an ADD requests. [`slots`] has one entry for each address; [`whereabouts`] and
 //!   [`hostlocal`] read the two ways to write a [`range`]; [`requested`]: addresses requested by name;
 //!   `identity`: the name for which they wait; [`probe`]: whether the plugin asks the wire for them.
-//! - `reserved`: gateways and other addresses that pods must not get; [`pool_conflicts`]: warnings where a stored
-//!   pool could hand them out.
+//! - `reserved`: gateways and other addresses that pods must not get.
 //! - [`result_fields`]: routes, DNS and static addresses; [`prev_result`]: what CHECK and DEL bring back.
 //! - [`remark`] and [`error`]: what is reported and what is refused; [`ignored_keys`]: keys without effect here.
 //! - [`fields`]: reads JSON so that no key is overlooked, with [`spelling`], [`address`] and
@@ -26,7 +25,6 @@ pub mod identity;
 pub mod ignored_keys;
 mod network;
 mod pool_choice;
-pub mod pool_conflicts;
 pub mod prev_result;
 pub mod probe;
 pub mod range;

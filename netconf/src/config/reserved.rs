@@ -1,9 +1,7 @@
 //! Addresses that the configuration already uses for something else, such as routers. They are excluded from the
-//! configured ranges.
-//!
-//! Name servers are not excluded. One may be a pod of the same network that gets its address by a reservation, which
-//! an exclusion would prevent. `quorate validate` warns of them instead.
+//! configured ranges and pools.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
@@ -16,7 +14,7 @@ use super::range::{MAX_EXCLUDES, Range, Rules, first_host, is_link_local, meet, 
 use super::remark::Remark;
 use super::result_fields::MAX_ROUTES;
 use super::slots::{Origin, Slot, Slots};
-use crate::cni::result::{Dns, Ip};
+use crate::cni::result::Ip;
 
 /// An address that pods must not get.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,18 +24,6 @@ struct ReservedAddress {
     field: String,
     /// Whether it is a router's. A pod cannot even request it.
     router: bool,
-}
-
-/// Addresses that a request cannot exclude from stored pools.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PoolConflicts {
-    /// Addresses of routers and static addresses, with their keys.
-    pub addresses: Vec<(String, IpAddr)>,
-    /// `exclude` of the `ipam` section.
-    pub exclude: Vec<IpNet>,
-    /// `isGateway` or `isDefaultGateway`, if set. The bridge plugin then assigns the first address of a network
-    /// without gateway to the bridge.
-    pub bridge: Option<&'static str>,
 }
 
 /// Collects reserved addresses while the configuration is read.
@@ -52,8 +38,6 @@ pub(super) struct Reserved {
     /// The key with which the bridge plugin assigns the first address of a range without gateway to the bridge.
     bridge: Option<&'static str>,
     known: Vec<ReservedAddress>,
-    /// `dns.nameservers`.
-    name_servers: Vec<IpAddr>,
 }
 
 impl Reserved {
@@ -102,11 +86,6 @@ impl Reserved {
         }
     }
 
-    /// Adds `dns.nameservers`, which only cause warnings.
-    pub(super) fn dns(&mut self, dns: &Dns) {
-        self.name_servers = dns.nameservers.iter().filter_map(|text| parse_ip(text)).collect();
-    }
-
     /// Adds static addresses and their gateways.
     pub(super) fn fixed(&mut self, fixed: &[Ip]) {
         for (position, ip) in fixed.iter().enumerate() {
@@ -146,7 +125,6 @@ impl Reserved {
         if errors.is_empty() && !pools {
             self.unused(&ranges, ipam, remarks);
         }
-        self.name_servers(&ranges, rules, remarks);
     }
 
     fn settle_gateway(
@@ -222,33 +200,28 @@ impl Reserved {
         }
     }
 
-    /// The reserved addresses, to check them against stored pools. A static address that is also requested is meant
-    /// for the container, and left out.
-    pub(super) fn pool_conflicts(self, requested: &[IpAddr]) -> PoolConflicts {
-        let is_kept = |other: &ReservedAddress| other.router || !requested.contains(&other.ip);
-        let known = self.known.into_iter().filter(is_kept);
-        PoolConflicts {
-            addresses: known.map(|other| (other.field, other.ip)).collect(),
-            exclude: self.exclude,
-            bridge: self.bridge,
-        }
+    /// Whether the bridge plugin assigns the first address of a network without gateway to the bridge.
+    pub(super) fn has_bridge(&self) -> bool {
+        self.bridge.is_some()
     }
 
-    fn name_servers(&self, ranges: &[&Range], rules: Rules, remarks: &mut Vec<Remark>) {
-        for ip in &self.name_servers {
-            let gives = |range: &&&Range| {
-                let is_out = range.exclude.iter().any(|out| out.contains(ip));
-                let usable = range.usable(rules).is_some_and(|usable| usable.contains(*ip));
-                usable && !is_out && range.gateway != Some(*ip)
-            };
-            if let Some(range) = ranges.iter().find(gives) {
-                let text = format!(
-                    "is in {}, and may be assigned to a pod: exclude it, or reserve it for the server",
-                    range.net
-                );
-                remarks.push(Remark::warning("ipam.dns.nameservers", text).of(ip));
-            }
+    /// What the pod must not get from a pool, apart from the `routers` of the request. The cluster keeps those back itself,
+    /// unless an operator has said that a pod is the router. A static address that is also requested is meant for the pod.
+    pub(super) fn for_pools(
+        &self,
+        routers: &BTreeSet<IpAddr>,
+        requested: &[IpAddr],
+    ) -> Result<Vec<IpNet>, Error> {
+        let is_kept = |it: &&ReservedAddress| {
+            !routers.contains(&it.ip) && (it.router || !requested.contains(&it.ip))
+        };
+        let known = self.known.iter().filter(is_kept).map(|it| IpNet::from(it.ip));
+        let all = IpNet::aggregate(&known.chain(self.exclude.iter().copied()).collect());
+        if all.len() > MAX_EXCLUDES {
+            let field = "exclusions and static addresses".to_owned();
+            return Err(Error::TooMany { field, count: all.len(), limit: MAX_EXCLUDES });
         }
+        Ok(all)
     }
 
     /// Reports a gateway and exclusions that match no range. Those of the flat file are for all networks.

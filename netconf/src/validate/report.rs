@@ -112,7 +112,6 @@ impl NetworkReport {
         let (addressing, errors) = Addressing::read_for_add(&mut network, &args);
         self.request = addressing.request(args);
         self.errors.extend(errors.iter().map(Fault::of));
-        self.warnings.extend(addressing.pool_warnings());
         for remark in network.remarks.drain(..) {
             match remark.level {
                 Level::Note => self.notes.push(remark),

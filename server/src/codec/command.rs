@@ -155,6 +155,13 @@ pub fn allocate(request: &v1::AllocateRequest) -> Result<Allocate, Malformed> {
         live_migration: request.live_migration,
         routers: routers("routers", &request.routers)?,
         bridge_is_gateway: request.bridge_is_gateway,
+        exclude: exclusions("exclude", &request.exclude)?,
+        name_servers: parse::each(
+            "name_servers",
+            &request.name_servers,
+            MAX_LIST,
+            |field, text| parse::address(field, text),
+        )?,
     })
 }
 

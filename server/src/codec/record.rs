@@ -29,7 +29,7 @@ pub enum RecordError {
 pub fn encode(record: &Record) -> Vec<u8> {
     match record {
         Record::Cluster(cluster) => cluster_record(cluster).encode_to_vec(),
-        Record::Pool(pool) => storage::PoolRecord {
+        Record::Pool(pool) | Record::FormerPool(pool) => storage::PoolRecord {
             spec: Some(view::pool_spec(&pool.spec)),
             created: Some(view::revision(pool.created)),
             updated: Some(view::revision(pool.updated)),
@@ -117,6 +117,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
             })
         }
         Key::Pool(_) => Record::Pool(Arc::new(decode_pool(bytes)?)),
+        Key::FormerPool(_) => Record::FormerPool(Arc::new(decode_pool(bytes)?)),
         Key::Cursor(_) => {
             Record::Cursor(address_of("last", &storage::CursorRecord::decode(bytes)?.last)?)
         }

@@ -1,4 +1,4 @@
-//! The pools that networks name and that do not exist. An ADD skips them, so nothing else would show a typing mistake.
+//! The pools that networks name and that no longer exist. An ADD skips them, so nothing else would show the outdated network.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -105,6 +105,7 @@ pub(super) fn record(key: &Key) -> Vec<u8> {
         Key::Registration(name) => out.byte(11).text(name),
         Key::Labels(node) => out.byte(12).node(node),
         Key::Vacated(first) => out.byte(13).address(&first.space, first.address),
+        Key::FormerPool(pool) => out.byte(14).pool(pool),
     };
     out.0
 }
@@ -135,6 +136,7 @@ pub fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
             11 => Key::Registration(input.text()?),
             12 => Key::Labels(input.node()?),
             13 => Key::Vacated(input.address()?),
+            14 => Key::FormerPool(input.pool()?),
             _ => return None,
         })
     };

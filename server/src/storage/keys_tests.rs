@@ -46,6 +46,7 @@ fn key() -> impl Strategy<Value = Key> {
         Just(Key::Cluster),
         pool().prop_map(Key::Pool),
         pool().prop_map(Key::Cursor),
+        pool().prop_map(Key::FormerPool),
         attachment().prop_map(Key::Allocation),
         attachment().prop_map(Key::Fence),
         attachment().prop_map(|a| Key::Node(a.node)),

@@ -235,7 +235,6 @@ impl Call {
             self.check_with_ledger(earlier, &session.boot_id, &allocation)?;
         }
         summary.addresses = allocation.addresses.iter().map(|held| held.cidr.clone()).collect();
-        self.warn_of_given(&allocation, summary);
         if fresh && let Err(failure) = self.check_unused(session, &allocation).await {
             drop(begun);
             self.undo(session, &[], None).await;
@@ -308,14 +307,5 @@ impl Call {
         }
         summary.degraded_reason = ADDRESS_ANSWERS;
         Ok(Attempt::GaveWay)
-    }
-
-    fn warn_of_given(&self, allocation: &v1::Allocation, summary: &mut CallSummary) {
-        for warning in
-            allocation.addresses.iter().filter_map(|a| self.addressing.warning_of_given(a))
-        {
-            tracing::warn!("{warning}");
-            summary.degraded_reason = "CONFIG_WARNING";
-        }
     }
 }

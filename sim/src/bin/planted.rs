@@ -62,6 +62,7 @@ fn may_show(bug: Bug, plan: &Plan) -> bool {
         | Bug::AssignsLowerHalf
         | Bug::KeepsAnswerOfImport
         | Bug::TrustsUnreportedNode
+        | Bug::ForgetsFormerPools
         | Bug::ForgetsDoubt => plan.skips_running_node,
         _ => true,
     }

@@ -60,10 +60,11 @@ const PROTECTED: &str = "skipped node: a report undoes an operator's release";
 const DOUBTED: &str = "skipped node: an ADD is refused in doubt";
 const ANSWERED: &str = "skipped node: its pod answers a probe";
 const IMPORTED: &str = "skipped node: a pod that has answered a probe is imported";
+const OUTLIVED: &str = "skipped node: networks outlive their pool";
 
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 8] =
-    [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED, DOUBTED, ANSWERED, IMPORTED];
+pub(crate) const STEPS: [&str; 9] =
+    [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED, DOUBTED, ANSWERED, IMPORTED, OUTLIVED];
 
 /// How a pod comes back.
 #[derive(Clone, Copy)]
@@ -233,6 +234,7 @@ impl SkippedNode {
         self.change_space().await?;
         self.end_conflicts().await?;
         self.release_by_force().await?;
+        self.outlive_a_pool().await?;
         if cluster.plan().probes {
             self.import_answering_pod().await?;
         }
@@ -400,6 +402,55 @@ impl SkippedNode {
             self.check_reservations().await?;
         }
         self.silent.kill_agent();
+        Ok(())
+    }
+
+    /// A pool with a router and a printer is deleted, but networks still name it and its range.
+    async fn outlive_a_pool(&mut self) -> Result<(), GaveUp> {
+        let cluster = self.cluster.clone();
+        if !cluster.leader_knows(State::has_version_5) {
+            return Ok(());
+        }
+        let (space, name, cidr) = (SILENT.to_owned(), "former".to_owned(), "10.97.0.0/24");
+        let [router, printer, name_server] = [1, 2, 3].map(|last| format!("10.97.0.{last}"));
+        let spec = v1::PoolSpec {
+            space: space.clone(),
+            name: name.clone(),
+            cidr: cidr.into(),
+            gateway: router.clone(),
+            exclude: vec![printer.clone()],
+            ..Default::default()
+        };
+        let create_and_delete = async |wire| {
+            let mut admin = AdminClient::new(wire);
+            admin
+                .create_pool(timed(v1::CreatePoolRequest { spec: Some(spec.clone()) }, PATIENCE))
+                .await?;
+            let request = v1::DeletePoolRequest { space: space.clone(), name: name.clone() };
+            admin.delete_pool(timed(request, PATIENCE)).await
+        };
+        cluster.repeat("delete a pool", create_and_delete).await?;
+        for device in [router, printer, name_server.clone()] {
+            cluster.record(RunEvent::PodUses {
+                pod: format!("the device at {device}"),
+                address: Some(device),
+            });
+        }
+        let dns = json!({"nameservers": [name_server]});
+        // Only the last address is free, so the second pod must get none.
+        let range = "10.97.0.1-10.97.0.4/24";
+        for at in [70, 71] {
+            self.try_pod(at, json!({"space": SILENT, "range": range, "dns": dns, "probe": true}))
+                .await;
+        }
+        self.try_pod(
+            72,
+            json!({"space": SILENT, "pools": [[name, cidr]], "dns": dns, "probe": true}),
+        )
+        .await;
+        if self.rivals.last().is_some_and(|pod| pod.address.is_some()) {
+            cluster.record_step(OUTLIVED);
+        }
         Ok(())
     }
 

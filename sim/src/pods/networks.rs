@@ -53,7 +53,6 @@ impl Pod {
                 json!({"range": whereabouts::CIDR, "range_start": only, "range_end": only})
             }
             [range] if range.contains('/') => json!({"range": range}),
-            [pool] if is_bridged => json!({"pools": [["deleted", pool]]}),
             _ => json!({"pools": pools}),
         };
         ipam["type"] = json!("quorate");

@@ -88,6 +88,11 @@ impl PoolFields {
         let old_lists = [
             ("--exclude", self.exclude.iter().any(|it| it.0.is_empty()), spec.exclude.clone()),
             ("--route", self.route.iter().any(|it| it.0.is_none()), next_hops(spec)),
+            (
+                "--dns-nameserver",
+                self.dns_nameserver.iter().any(|it| it.0.is_none()),
+                name_servers(spec),
+            ),
         ];
         let was_kept = kept_back(spec);
         self.set(spec)?;
@@ -155,9 +160,19 @@ fn next_hops(spec: &v1::PoolSpec) -> Vec<String> {
     spec.routes.iter().map(|route| route.gw.clone()).collect()
 }
 
+fn name_servers(spec: &v1::PoolSpec) -> Vec<String> {
+    spec.dns.as_ref().map(|dns| dns.nameservers.clone()).unwrap_or_default()
+}
+
 /// The addresses that a pool's lists and its gateway name.
 fn kept_back(spec: &v1::PoolSpec) -> AddressSet {
-    addresses(spec.exclude.iter().chain(&next_hops(spec)).chain([&spec.gateway]))
+    addresses(
+        spec.exclude
+            .iter()
+            .chain(&next_hops(spec))
+            .chain(&name_servers(spec))
+            .chain([&spec.gateway]),
+    )
 }
 
 fn set<T>(field: &mut T, given: Option<T>) {
@@ -200,10 +215,17 @@ mod tests {
         fields: PoolFields,
     }
 
-    /// Changes a pool that excludes 10.0.0.0/28, and has a route through 10.0.0.99.
+    /// Changes a pool that excludes 10.0.0.0/28, has a route through 10.0.0.99, and the name server 10.0.0.53.
     fn update(flags: &[&str]) -> Result<v1::PoolSpec, String> {
         let mut spec = v1::PoolSpec { cidr: "10.0.0.0/24".into(), ..Default::default() };
-        for flags in [&["--exclude=10.0.0.0/28", "--route=10.9.0.0/16,10.0.0.99"], flags] {
+        for flags in [
+            &[
+                "--exclude=10.0.0.0/28",
+                "--route=10.9.0.0/16,10.0.0.99",
+                "--dns-nameserver=10.0.0.53",
+            ],
+            flags,
+        ] {
             let line = Line::parse_from(["update"].iter().chain(flags));
             line.fields.apply(&mut spec).map_err(|error| error.to_string())?;
         }
@@ -216,6 +238,7 @@ mod tests {
             ("--exclude", "10.0.0.200", "10.0.0.0/28", "10.0.0.0/28"),
             ("--exclude", "10.0.0.0/29", "10.0.0.0/28", "10.0.0.0/28"),
             ("--route", "0.0.0.0/0", "10.0.0.99", "10.9.0.0/16,10.0.0.99"),
+            ("--dns-nameserver", "10.0.0.54", "10.0.0.53", "10.0.0.53"),
         ] {
             let refusal = update(&[flag, value]).unwrap_err();
             assert!(refusal.contains(&format!("pods would get {lost}.")), "{refusal}");

@@ -87,7 +87,7 @@ pub(crate) fn note_if_widened(old: &v1::PoolSpec, new: &v1::PoolSpec) {
         "note: until they restart, the pool does not assign the network address and broadcast address that they use",
     );
     print_note(&format!(
-        "warning: if a network has the \"range\" {}, change that too: it no longer uses this pool's gateway",
+        "note: if a network has the \"range\" {}, change that too: it gets none of the new addresses",
         old.cidr
     ));
     print_note(

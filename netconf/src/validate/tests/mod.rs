@@ -54,51 +54,12 @@ network blue
   log          standard error
   note         ipam.kubernetes is not needed: the cluster in the node file stores the addresses
   note         gateway=10.20.0.20 is not assigned to pods from 10.20.0.0/24
-  warning      ipam.addresses[0].address=192.0.2.1 may be assigned to a pod, because this key does not affect pool v6 or v6-old: run `quoratectl reservation create 192.0.2.1 --space lab`, unless the pool already excludes it
-  warning      ipam.dns.nameservers=10.20.0.53 is in 10.20.0.0/24, and may be assigned to a pod: exclude it, or reserve it for the server
   warning      ipam.identty=\"db\" is an unknown field, and ignored: did you mean \"identity\"?
   warning      ipam.log_level=loud is unknown, using \"warn\": write error, warn, info, debug or trace
 
-1 network: 0 errors, 4 warnings
+1 network: 0 errors, 2 warnings
 ";
     assert_eq!(text(&file), (expected.to_owned(), 0));
-}
-
-/// A request cannot exclude addresses from a stored pool, and without a cluster it is unknown what the pool excludes.
-#[test]
-fn addresses_that_only_a_pool_can_keep_out_are_warned_of() {
-    let warnings = |ipam: Value, is_gateway: bool| {
-        let file =
-            json!({"cniVersion": "1.1.0", "name": "n", "isGateway": is_gateway, "ipam": ipam});
-        let document: Value =
-            serde_json::from_str(&judge(&file.to_string(), true, false).stdout).unwrap();
-        let warnings = document["networks"][0]["warnings"].as_array().unwrap().clone();
-        warnings.iter().map(|one| one["text"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
-    };
-    let reserve =
-        "this key does not affect pool blue: run `quoratectl reservation create 10.0.0.1`";
-    for (ipam, is_gateway, parts) in [
-        (json!({"gateway": "10.0.0.1"}), true, vec!["ipam.gateway=10.0.0.1", reserve]),
-        (json!({"routes": [{"dst": "::/0", "gw": "10.0.0.1"}]}), false, vec!["].gw=", reserve]),
-        (json!({"addresses": [{"address": "10.0.0.1/24"}]}), false, vec!["].address=", reserve]),
-        (json!({"exclude": ["10.0.0.8/29", "10.0.0.5"]}), false, {
-            vec!["`quoratectl pool update blue --exclude 10.0.0.8/29 --exclude 10.0.0.5/32`"]
-        }),
-    ] {
-        let mut beside = ipam.clone();
-        beside["type"] = json!("quorate");
-        beside["pools"] = json!(["blue"]);
-        let found = warnings(beside.clone(), is_gateway);
-        assert_eq!(found.len(), 1, "{ipam}: {found:?}");
-        assert!(parts.iter().all(|part| found[0].contains(part)), "{ipam}: {found:?}");
-        // Of the range that has these addresses they are kept out.
-        if !is_gateway {
-            beside["range"] = json!("10.0.0.0/24");
-            assert_eq!(warnings(beside, false), [""; 0], "{ipam}");
-        }
-    }
-    let plain = json!({"type": "quorate", "pools": ["blue"], "gateway": "fe80::1"});
-    assert_eq!(warnings(plain, false), [""; 0], "a link-local router is in no pool");
 }
 
 #[test]

@@ -107,6 +107,13 @@ impl Cidrs {
         ends.max()
     }
 
+    /// The networks that contain a network, the widest first.
+    pub(crate) fn around(&self, net: IpNet) -> impl Iterator<Item = &Cidr> {
+        let Span { family, first, .. } = Span::of_net(net);
+        let lengths = self.lengths.range(..=net.prefix_len());
+        lengths.filter_map(move |(len, _)| self.nets.get(&(*len, family.network(first, *len))))
+    }
+
     /// The networks that contain an address.
     pub(crate) fn over(&self, family: Family, number: u128) -> impl Iterator<Item = &Cidr> {
         self.lengths.keys().filter_map(move |len| {

@@ -53,6 +53,9 @@ pub(crate) fn of_write(write: &Write) -> u128 {
             one.as_ref().map(|one| bytes.tag(11).text(key).registration(one))
         }
         Write::Labels(key, one) => one.as_ref().map(|one| bytes.tag(12).node_key(key).labels(one)),
+        Write::FormerPool(key, pool) => {
+            pool.as_ref().map(|it| bytes.tag(14).pool_key(key).pool(it))
+        }
         Write::Vacated(first, last) => {
             last.map(|last| bytes.tag(13).address_key(first).address(last))
         }

@@ -75,6 +75,7 @@ impl State {
                 Write::Registration(key, Some(one))
             }
             (Key::Labels(key), Record::Labels(labels)) => Write::Labels(key, Some(labels)),
+            (Key::FormerPool(key), Record::FormerPool(pool)) => Write::FormerPool(key, Some(pool)),
             (Key::Vacated(first), Record::Vacated(last)) => {
                 if Family::of(first.address) != Family::of(last) || first.address > last {
                     return Err(Corrupt::Contradiction(Box::new(Key::Vacated(first))));

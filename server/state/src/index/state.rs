@@ -12,7 +12,7 @@ use crate::index::space::{FamilyIndex, Space};
 use crate::model::access::{Enrolment, Registration, Revocation};
 use crate::model::number::Family;
 use crate::model::placement::Labels;
-use crate::model::record::{Cluster, Node};
+use crate::model::record::{Cluster, Node, Pool};
 use crate::model::replay::Old;
 use crate::model::types::{AddressKey, ClusterTime, NodeKey, PoolKey, Revision};
 
@@ -42,6 +42,7 @@ pub struct State {
     pub(crate) cooling_ends: BTreeSet<(ClusterTime, AddressKey)>,
     /// The first and the last address of each interval of vacated addresses.
     pub(crate) vacated: BTreeMap<AddressKey, IpAddr>,
+    pub(crate) former_pools: BTreeMap<PoolKey, Arc<Pool>>,
 }
 
 impl State {

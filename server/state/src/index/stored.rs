@@ -51,6 +51,8 @@ pub enum Record {
     Labels(Arc<Labels>),
     /// Content of [`Key::Vacated`].
     Vacated(IpAddr),
+    /// Content of [`Key::FormerPool`].
+    FormerPool(Arc<Pool>),
 }
 
 /// New content of one record, `None` to delete it.
@@ -69,6 +71,7 @@ pub(crate) enum Write {
     Registration(String, Option<Arc<Registration>>),
     Labels(NodeKey, Option<Arc<Labels>>),
     Vacated(AddressKey, Option<IpAddr>),
+    FormerPool(PoolKey, Option<Arc<Pool>>),
 }
 
 impl Write {
@@ -89,6 +92,7 @@ impl Write {
             }
             Write::Labels(key, new) => (Key::Labels(key), new.map(Record::Labels)),
             Write::Vacated(key, new) => (Key::Vacated(key), new.map(Record::Vacated)),
+            Write::FormerPool(key, new) => (Key::FormerPool(key), new.map(Record::FormerPool)),
         }
     }
 }

@@ -83,6 +83,10 @@ impl State {
                 let old = set(&mut self.vacated, &key, new);
                 Write::Vacated(key, old)
             }
+            Write::FormerPool(key, new) => {
+                let old = set(&mut self.former_pools, &key, new);
+                Write::FormerPool(key, old)
+            }
         };
         self.sum = self.sum.wrapping_add(added).wrapping_sub(digest::of_write(&undo));
         undo

@@ -379,7 +379,7 @@ pub enum Refusal {
     NodeInUse(NodeKey),
     /// The address of a gateway or next hop is in use.
     #[error(
-        "gateway {address} is in use by {holder}: check the pool's gateway and routes, or declare the subnet with its \
+        "gateway {address} is in use by {holder}: check the gateway and the routes, or declare the subnet with its \
          real gateway. If the address is right, the pod that `quoratectl address show {address}` names must end first. Set \
          allocateGateway (--allocate-gateway) only if pods may get the gateway's address"
     )]

@@ -47,6 +47,8 @@ pub enum Key {
     Labels(NodeKey),
     /// The last address of an interval of vacated addresses, by its first one.
     Vacated(AddressKey),
+    /// A [`Pool`] as it was before it was deleted or got another network. The name in this key is its network and its name.
+    FormerPool(PoolKey),
 }
 
 /// Facts about the whole cluster.

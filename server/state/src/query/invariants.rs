@@ -73,6 +73,7 @@ impl State {
             spaces,
             cooling_ends,
             vacated,
+            former_pools,
         } = &rebuilt;
         let same = [
             ("cluster", *cluster == self.cluster),
@@ -90,6 +91,7 @@ impl State {
             ("spaces", *spaces == self.spaces),
             ("cooling_ends", *cooling_ends == self.cooling_ends),
             ("vacated", *vacated == self.vacated),
+            ("former_pools", *former_pools == self.former_pools),
         ];
         match same.iter().find(|(_, same)| !same) {
             Some((index, _)) => Err(Broken::Index(index)),

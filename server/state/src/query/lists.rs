@@ -96,6 +96,9 @@ impl State {
         let vacated = self.vacated.iter();
         let vacated =
             vacated.map(|(first, last)| (Key::Vacated(first.clone()), Record::Vacated(*last)));
+        let former = self.former_pools.iter();
+        let former = former
+            .map(|(key, it)| (Key::FormerPool(key.clone()), Record::FormerPool(Arc::clone(it))));
         let named = cluster.into_iter().chain(pools).chain(cursors).chain(allocations);
         Box::new(
             named
@@ -106,7 +109,8 @@ impl State {
                 .chain(handovers)
                 .chain(access)
                 .chain(labels)
-                .chain(vacated),
+                .chain(vacated)
+                .chain(former),
         )
     }
 

@@ -83,10 +83,14 @@ async fn routes_use_the_gateway_of_their_pool_and_doubtful_ones_get_a_warning() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_pool_is_skipped_and_doctor_names_it_until_it_exists() -> Result<()> {
+async fn a_deleted_pool_is_skipped_and_doctor_names_it_until_it_exists() -> Result<()> {
     let cluster = Cluster::single().await?;
     cluster.create_pool("new", "10.6.0.0/24").await?;
     let plugin = network(&cluster, &cluster.node("a")?, json!([["old", "new"]]), false)?;
+    let refused = plugin.run(Call::new("ADD", "mistyped"))?.stdout;
+    ensure!(refused.contains("POOL_NOT_FOUND") && refused.contains("old"), "{refused}");
+    cluster.create_pool("old", "10.5.0.0/24").await?;
+    cluster.ctl_line("pool delete old")?;
     assert_eq!(plugin.add("c")?, "10.6.0.1");
     let is_named = || {
         anyhow::Ok(

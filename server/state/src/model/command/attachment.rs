@@ -36,6 +36,10 @@ pub struct Allocate {
     pub routers: Vec<IpAddr>,
     /// The first address of a network without a gateway is a router too: the node's bridge has it.
     pub bridge_is_gateway: bool,
+    /// Addresses that it does not get from the pools that it names. A range has its own exclusions.
+    pub exclude: Vec<IpNet>,
+    /// The network's name servers. It gets one only if it asks for that address, or has it reserved.
+    pub name_servers: Vec<IpAddr>,
 }
 
 impl Allocate {

@@ -121,7 +121,8 @@ impl State {
         Ok(offers)
     }
 
-    /// The choices of a slot without the pools that do not exist. If none would be left, all stay, and are refused.
+    /// The choices of a slot without the pools that no longer exist. If none would be left, all stay, and are refused. So is a
+    /// name that no pool has had: it is most likely mistyped.
     pub(crate) fn present_choices<'a>(
         &'a self,
         request: &'a Allocate,
@@ -134,7 +135,11 @@ impl State {
         let skips = slot.choices.len() > 1
             && !self.replays(Old::RefusesMissingPools)
             && slot.choices.iter().any(is_present);
-        slot.choices.iter().filter(move |choice| !skips || is_present(choice))
+        let is_unknown = move |choice: &PoolChoice| {
+            let space = request.space_of(slot);
+            self.has_version_5() && !self.has_existed(space, &asked(space, choice).name)
+        };
+        slot.choices.iter().filter(move |choice| !skips || is_present(choice) || is_unknown(choice))
     }
 
     /// Adds what one name or range stands for: at least one offer. A new subnet depends on what cools down at `now`.
@@ -146,11 +151,26 @@ impl State {
         request: &Allocate,
         now: ClusterTime,
     ) -> Result<(), Refusal> {
-        if let PoolChoice::Inline(range) = choice {
-            offers.push(self.offer_for_range(space, range, request.asker())?);
-            return Ok(());
+        let earlier = offers.len();
+        match choice {
+            PoolChoice::Inline(range) => {
+                offers.push(self.offer_for_range(space, range, request.asker())?)
+            }
+            PoolChoice::Named(_) => {
+                self.add_offers_of_name(offers, asked(space, choice), request, now)?
+            }
         }
-        let key = asked(space, choice);
+        offers.iter_mut().skip(earlier).flatten().for_each(|it| self.keep_back(it, request));
+        Ok(())
+    }
+
+    fn add_offers_of_name(
+        &self,
+        offers: &mut Vec<Offer>,
+        key: PoolKey,
+        request: &Allocate,
+        now: ClusterTime,
+    ) -> Result<(), Refusal> {
         match (self.pools.get(&key), self.group(&key)) {
             (Some(entry), _) => {
                 offers.push(self.offer(entry, request, now));
@@ -279,6 +299,13 @@ impl State {
                 && self.is_place_of_subnet(space, range.cidr.trunc());
         planted!(SharesNetworkOfSubnet => let is_taken = is_taken && !self.is_place_of_subnet(space, range.cidr.trunc()));
         let mut choice = inline(range, own, used.map(|entry| self.choice_of(entry)))?;
+        // The range has lost its pool by a move or a widening, and would lose that pool's gateway.
+        if let Some(inline) = choice.inline.as_mut().filter(|it| it.gateway.is_none())
+            && used
+                .is_none_or(|it| it.pool.inline && !it.is_subnet && it.pool.spec.gateway.is_none())
+        {
+            inline.gateway = self.former_gateway(space, choice.cidr);
+        }
         choice.opens = fitting.flat_map(|entry| self.choice_of(entry).opens).collect();
         Ok(if is_taken { Err((choice.pool, Misfit::Range)) } else { Ok(choice) })
     }

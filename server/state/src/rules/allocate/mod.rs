@@ -3,6 +3,7 @@
 
 pub(crate) mod choice;
 pub(crate) mod fit;
+mod kept_back;
 pub(crate) mod order;
 pub(crate) mod overlap_mode;
 pub(crate) mod pick;
@@ -276,7 +277,27 @@ pub(crate) fn pick_new<'a>(
     check_migration(state, request, slots)?;
     fits?;
     overlap_mode::check(state, &request.space, slots)?;
-    pick(state, request, slots, now)
+    let picks = pick(state, request, slots, now)?;
+    picks.iter().try_for_each(|pick| check_routers(state, request, pick.choice))?;
+    Ok(picks)
+}
+
+/// Refuses a router that a network has just gained, if a pod has its address. A router that other pods already use may stay, so
+/// that an old mistake does not stop the network.
+fn check_routers(state: &State, request: &Allocate, choice: &Choice) -> Result<(), Refusal> {
+    let space = &choice.pool.space;
+    let index = state.family_index(space, choice.span.family).filter(|_| state.has_version_5());
+    let Some(index) = index else { return Ok(()) };
+    let gateway = choice.inline.as_ref().and_then(|inline| inline.gateway);
+    for &address in gateway.iter().chain(&request.routers).filter(|it| choice.cidr.contains(*it)) {
+        if let Some(owner) = index.owners.get(number(address))
+            && !index.routers.contains_key(&number(address))
+            && !index.may_be_router_pod(number(address))
+        {
+            return Err(Refusal::GatewayInUse { address, holder: owner.attachment().to_string() });
+        }
+    }
+    Ok(())
 }
 
 /// The addresses of another launcher pod of the same virtual machine, if the request allows them.

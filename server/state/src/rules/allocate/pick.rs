@@ -66,6 +66,8 @@ pub(crate) struct Search<'s, 'a> {
     gateways: BTreeSet<IpAddr>,
     /// The other routers of the request. A pod may get one if an operator has allowed that.
     routers: Vec<IpAddr>,
+    /// Those of the request and of its pools. One may be a pod, which then asks for its address or has it reserved.
+    name_servers: BTreeSet<IpAddr>,
     /// The other launcher pods of the pod's virtual machine.
     launchers: Launchers,
     /// Addresses picked so far, in whatever space: an interface cannot use the same address twice.
@@ -97,6 +99,7 @@ impl<'s, 'a> Search<'s, 'a> {
             names: state.reservation_names(&request.attachment, &request.pod),
             gateways: own_gateways(slots),
             routers: state.routers_of(request, slots),
+            name_servers: state.name_servers_of(request, slots),
             launchers: state.launchers_around(&request.attachment, &request.pod),
             picked: BTreeSet::new(),
             cursors: BTreeMap::new(),
@@ -403,6 +406,11 @@ impl<'s, 'a> Search<'s, 'a> {
         if self.picked.contains(&address) || self.is_router(index, address) {
             return Some(number);
         }
+        if self.name_servers.contains(&address)
+            && index.is_none_or(|it| it.reservation_over(number).is_none())
+        {
+            return Some(number);
+        }
         let index = index?;
         if self.state.is_inner_end(index, choice.cidr, number) {
             return Some(number);
@@ -479,12 +487,14 @@ impl<'s, 'a> Search<'s, 'a> {
         PoolCounters { capacity, allocated, cooling }
     }
 
-    /// The exclusions of a choice, with the gateways of the request.
+    /// The exclusions of a choice, with the gateways and name servers of the request.
     pub(crate) fn exclusions(&self, choice: &Choice) -> Intervals {
         let mut exclude =
             self.state.with_inner_ends(&choice.pool.space, choice.cidr, &choice.exclude);
-        for gateway in self.gateways.iter().filter(|one| choice.can_hold(**one)) {
-            exclude.insert(number(*gateway), number(*gateway));
+        for kept in
+            self.gateways.iter().chain(&self.name_servers).filter(|it| choice.can_hold(**it))
+        {
+            exclude.insert(number(*kept), number(*kept));
         }
         exclude
     }

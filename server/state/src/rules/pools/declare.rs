@@ -21,6 +21,7 @@ impl Apply<'_> {
                     networks.push(self.store_pool(spec.clone(), inline));
                 }
                 Change::Delete(old) => {
+                    self.remember_pool(&old.spec.key);
                     self.remove_pool(&old.spec.key);
                     networks.push(Arc::clone(old));
                 }

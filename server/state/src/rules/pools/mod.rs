@@ -1,6 +1,7 @@
 //! Creates, changes and deletes pools.
 
 mod declare;
+mod former;
 mod labels;
 mod layout;
 mod moves;
@@ -107,6 +108,7 @@ impl Apply<'_> {
         }
         let subnets: Vec<_> = self.state.members(key, None).cloned().collect();
         subnets.iter().for_each(|subnet| self.remove_pool(&subnet.spec.key));
+        self.remember_pool(key);
         self.remove_pool(key);
         self.update_cool_downs(&old.spec);
         self.forget_vacated(&key.space, Span::of_net(old.spec.cidr));
@@ -159,6 +161,7 @@ impl Apply<'_> {
             None => self.state.unchecked_pool(&key).and(Some(updated)),
         };
         if same_network.is_none() {
+            self.remember_pool(&key);
             self.note_widened();
         }
         let mut pool = match old {

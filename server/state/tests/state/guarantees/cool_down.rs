@@ -10,7 +10,10 @@ use quorate_state::command::{Allocate, Command, PoolChoice, Slot};
 use quorate_state::record::{Allocation, Assigned};
 use quorate_state::{Hold, State};
 
-use super::{CASES, Scene, has_placed_pools, is_router_in_use, judge_each, may_belong_to_network};
+use super::{
+    CASES, Scene, has_placed_pools, is_router_in_use, judge_each, may_be_kept_back,
+    may_belong_to_network,
+};
 use crate::properties::config;
 use crate::sequence::names::{UNIVERSE, are_one_vm, fits, returns_as};
 use crate::sequence::{crowded, sequences};
@@ -142,6 +145,7 @@ fn alternative(
                 && !is_gateway(scene.before, space, *address)
         })
         .filter(|address| !own_gateways.contains(address) && !ask.routers.contains(address))
+        .filter(|address| !may_be_kept_back(scene.before, ask, *address))
         .filter(|address| !may_belong_to_network(scene.before, ask, *address))
         .filter(|address| !given.iter().any(|assigned| assigned.address.addr() == *address))
         .find(|address| inside(slot, space, scene.before, *address))

@@ -178,6 +178,21 @@ fn may_belong_to_network(state: &State, ask: &Allocate, address: IpAddr) -> bool
         || ask.bridge_is_gateway && networks.any(|net| names::address(net, 1) == address)
 }
 
+/// Whether the request, or any present or former pool, names an address as excluded, as a gateway or as a name server.
+fn may_be_kept_back(state: &State, ask: &Allocate, address: IpAddr) -> bool {
+    let excludes = |all: &[ipnet::IpNet]| all.iter().any(|net| net.contains(&address));
+    let names_it = |(_, record)| match record {
+        Record::Pool(pool) | Record::FormerPool(pool) => {
+            let spec = &pool.spec;
+            excludes(&spec.exclude)
+                || spec.gateway == Some(address)
+                || spec.dns.nameservers.contains(&address.to_string())
+        }
+        _ => false,
+    };
+    excludes(&ask.exclude) || ask.name_servers.contains(&address) || state.records().any(names_it)
+}
+
 /// Space, address and owner of each address in use.
 type Owned = BTreeSet<(String, IpAddr, AttachmentKey)>;
 

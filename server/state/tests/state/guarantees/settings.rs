@@ -34,6 +34,7 @@ fn expected(state: &State) -> Vec<(Key, Record)> {
         | Record::Enrolment(_)
         | Record::Revocation(_)
         | Record::Registration(_)
+        | Record::FormerPool(_)
         | Record::Labels(_) => true,
     };
     let mut records = Vec::from_iter(state.records().filter(is_kept));

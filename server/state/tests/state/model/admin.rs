@@ -86,6 +86,9 @@ impl Model {
         self.check_layout(&spec)?;
         if let Some(old) = self.pools.get(&spec.key) {
             self.check_neighbours(old.spec.cidr, &spec)?;
+            if old.spec.cidr != spec.cidr {
+                self.remember(&spec.key);
+            }
         }
         let cursor = self.pools.get(&spec.key).and_then(|old| old.cursor);
         let cursor = cursor.filter(|_| spec.order == Order::Sequential);
@@ -154,6 +157,7 @@ impl Model {
         if self.holdings.values().any(|h| h.given.iter().any(|given| keys.contains(&given.pool))) {
             return Err(Kind::PoolInUse);
         }
+        self.remember(key);
         self.pools.retain(|key, _| !keys.contains(key));
         Ok(Expected::PoolDeleted)
     }

@@ -86,6 +86,9 @@ impl Model {
                     request.take(slot, address, choice);
                 }
             }
+            for ((_, choice), slot) in request.taken.iter().flatten().zip(&request.slots) {
+                self.check_routers(ask, &slot[*choice])?;
+            }
         }
         let expected = self.hand_over(request, moves, revision);
         if let Some((key, older)) = passed {
@@ -325,6 +328,9 @@ impl Model {
         !self.is_router(request, space, address)
             && !request.taken.iter().flatten().any(|(taken, _)| *taken == address)
             && kept.is_none_or(|r| fits(r.identity.as_deref(), &request.ask.pod))
+            && (kept.is_some()
+                || request.ask.requested.contains(&address)
+                || !self.is_name_server(request.ask, &request.slots, address))
     }
 
     fn is_free(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {

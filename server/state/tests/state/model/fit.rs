@@ -72,16 +72,31 @@ impl Model {
         Ok(())
     }
 
-    /// Names without a pool do not count, unless the slot has nothing else.
+    /// Names of former pools do not count, unless the slot has nothing else.
     pub(super) fn counted<'a>(&self, ask: &Allocate, slot: &'a Slot) -> Vec<&'a PoolChoice> {
         let exists = |it: &&PoolChoice| {
             !matches!(self.offers(space_of(ask, slot), it, ask), Err(Kind::PoolNotFound(_)))
         };
-        let existing = Vec::from_iter(slot.choices.iter().filter(exists));
-        if existing.is_empty() { slot.choices.iter().collect() } else { existing }
+        let has_any = slot.choices.iter().any(|it| exists(&it));
+        let is_skipped = |it: &&PoolChoice| {
+            let offers = self.offers(space_of(ask, slot), it, ask);
+            has_any && matches!(offers, Err(Kind::PoolNotFound(key)) if self.may_skip(&key))
+        };
+        slot.choices.iter().filter(|it| !is_skipped(it)).collect()
     }
 
     pub(super) fn offers(
+        &self,
+        space: &str,
+        choice: &PoolChoice,
+        ask: &Allocate,
+    ) -> Result<Vec<Offer>, Kind> {
+        let mut offers = self.whole_offers(space, choice, ask)?;
+        offers.iter_mut().flatten().for_each(|it| self.keep_back(it, choice, ask));
+        Ok(offers)
+    }
+
+    fn whole_offers(
         &self,
         space: &str,
         choice: &PoolChoice,
@@ -183,7 +198,13 @@ impl Model {
             all.into_iter().partition(|it| has_limits(it) || self.parent(it).is_some());
         fitting.retain(|spec| spec.placement.per_node.is_none() && self.fits(spec, ask).is_ok());
         let used = open.first().or(fitting.first()).copied();
-        let choice = self.inline(space, range, used)?;
+        let is_bare = |it: &PoolSpec| {
+            self.pools[&it.key].is_made && self.parent(it).is_none() && it.gateway.is_none()
+        };
+        let former = self.former.iter().rfind(|it| it.key.space == space && it.cidr == range.cidr);
+        let gateway =
+            range.gateway.or(former.and_then(|it| it.gateway).filter(|_| used.is_none_or(is_bare)));
+        let choice = self.inline(space, &InlineRange { gateway, ..range.clone() }, used)?;
         let is_for_subnet = self.specs(space).iter().any(|it| is_place(it, range.cidr));
         if used.is_none() && self.pools.contains_key(&choice.pool)
             || is_for_subnet && used.is_none_or(|it| self.parent(it).is_none())

@@ -3,7 +3,7 @@
 //! It scans plain maps and vectors, address by address: slow, but easy to verify. It uses only the
 //! types of commands and outcomes from the crate.
 //!
-//! Reading order: here, [`range`], [`fit`], [`order`], [`subnet`], [`moves`], [`allocate`], [`release`], [`guest`], [`probe`], [`node`], [`availability`],
+//! Reading order: here, [`range`], [`fit`], [`kept_back`], [`order`], [`subnet`], [`moves`], [`allocate`], [`release`], [`guest`], [`probe`], [`node`], [`availability`],
 //! [`admin`], [`expected`], [`agree`], [`reached`].
 
 mod admin;
@@ -13,6 +13,7 @@ mod availability;
 mod expected;
 mod fit;
 mod guest;
+mod kept_back;
 mod moves;
 mod node;
 mod order;
@@ -157,6 +158,8 @@ pub(crate) struct Model {
     /// Version of the cluster.
     pub(crate) version: u32,
     pub(crate) pools: BTreeMap<PoolKey, Pool>,
+    /// Pools as they were before they were deleted or widened, the oldest first.
+    pub(crate) former: Vec<PoolSpec>,
     pub(crate) holdings: BTreeMap<AttachmentKey, Holding>,
     /// The stamp of each fence, and when it expires, in nanoseconds.
     pub(crate) fences: BTreeMap<AttachmentKey, (Stamp, u64)>,

@@ -105,6 +105,10 @@ impl Model {
         all
     }
 
+    pub(super) fn is_excluded_by_parent(&self, spec: &PoolSpec, address: IpAddr) -> bool {
+        self.parent(spec).is_some_and(|it| !allowed_by(it, spec.cidr).contains(&address))
+    }
+
     pub(super) fn completed(&self, spec: &PoolSpec) -> PoolSpec {
         self.parent(spec).map_or(spec.clone(), |parent| completed(parent, spec.clone()))
     }

@@ -133,6 +133,8 @@ fn allocate(ask: &Allocate) -> v1::AllocateRequest {
         live_migration: ask.live_migration,
         bridge_is_gateway: ask.bridge_is_gateway,
         is_in_ledger: false,
+        exclude: texts(&ask.exclude),
+        name_servers: texts(&ask.name_servers),
         routers: texts(&ask.routers)
     })
 }

@@ -6,6 +6,7 @@
 //!   to the range before them, `in=SPACE` to the slot. `C{1..3}` anywhere makes three commands.
 //!   `replaces=C` names the only older sandbox that it may replace. `identity=NAME` and
 //!   `live-migration` are the keys of the configuration, and `routers=A,B` its other routers.
+//!   `without=CIDR,…` are its exclusions for pools, and `name-servers=A,B` its name servers.
 //! - `release`, `abort container=C [spooled] [previous=A,B]`: a DEL, and the abort of an ADD.
 //! - `probe`: an ADD whose plugin probes; see `probe.rs`. `doubt`, `pools-checked`, `retirements`: see `doubt.rs`.
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present
@@ -196,7 +197,15 @@ impl Runner {
                 &WHO[..],
                 &["requested", "pod", "uid", "boot", "pool", "or-pool", "range", "or-range"],
                 &["first", "last", "exclude", "gateway", "whole", "lenient", "in"],
-                &["replaces", "identity", "live-migration", "routers", "bridge"],
+                &[
+                    "replaces",
+                    "identity",
+                    "live-migration",
+                    "routers",
+                    "bridge",
+                    "without",
+                    "name-servers",
+                ],
             ]
             .concat(),
         )?;
@@ -214,6 +223,8 @@ impl Runner {
             machine_id: words.text_or("machine", "m1"),
             replaces: words.text("replaces").map(str::to_owned),
             routers: words.list("routers")?,
+            exclude: words.list("without")?,
+            name_servers: words.list("name-servers")?,
         })))
     }
 

@@ -237,7 +237,9 @@ impl World {
     }
 
     fn allocate(&self, ask: &Ask) -> Command {
-        let router = ask.router;
+        let device = ask.router.map(|(net, offset)| address(network(net), offset));
+        let device_if =
+            |machines: &[u8]| Vec::from_iter(device.filter(|_| machines.contains(&ask.machine)));
         let attachment = ask.who.key();
         let requested: Vec<IpAddr> =
             ask.requested.iter().map(|(net, offset)| address(network(*net), *offset)).collect();
@@ -262,7 +264,9 @@ impl World {
             bridge_is_gateway: ask.machine == 2,
             // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
-            routers: Vec::from_iter(router.map(|(net, offset)| address(network(net), offset))),
+            routers: device_if(&[0, 2]),
+            name_servers: device_if(&[1]),
+            exclude: device_if(&[3]).into_iter().map(IpNet::from).collect(),
         }))
     }
 
@@ -345,6 +349,7 @@ fn pool_spec(pool: &Pool) -> PoolSpec {
         bounds.network = pool.name - 3;
     }
     let range = in_numbers(&bounds);
+    let name_server = pool.sequential.then(|| address(range.cidr, 2));
     PoolSpec {
         key: pool_key(pool.space, pool.name),
         cidr: range.cidr,
@@ -355,7 +360,10 @@ fn pool_spec(pool: &Pool) -> PoolSpec {
         allocate_gateway: pool.allocate_gateway,
         whole_prefix: bounds.whole_prefix,
         routes: pool.next_hops.iter().map(|(net, offset)| route(network(*net), *offset)).collect(),
-        dns: Dns::default(),
+        dns: Dns {
+            nameservers: Vec::from_iter(name_server.map(|it| it.to_string())),
+            ..Dns::default()
+        },
         order: if pool.sequential { Order::Sequential } else { Order::Lowest },
         cool_down_ms: pool.cool_down_ms,
         disabled: false,

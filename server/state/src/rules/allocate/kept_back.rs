@@ -1,0 +1,72 @@
+//! What others keep back from a choice: the request from a pool, and the pools around a range from that range
+//! (docs/develop/semantics.md#exclusions). Changes nothing.
+
+use std::sync::Arc;
+
+use ipnet::IpNet;
+
+use crate::index::intervals::{Intervals, exclusions, without};
+use crate::index::pools::PoolEntry;
+use crate::index::space::kept_out;
+use crate::index::state::State;
+use crate::model::command::Allocate;
+use crate::model::number::{Span, number};
+use crate::rules::allocate::choice::Choice;
+
+impl State {
+    /// Adds these exclusions to a choice.
+    pub(super) fn keep_back(&self, choice: &mut Choice, request: &Allocate) {
+        if !self.has_version_5() {
+            return;
+        }
+        let more = match choice.inline {
+            Some(_) => self.excluded_around(choice),
+            None => exclusions(choice.span.family, &request.exclude),
+        };
+        if more.is_empty() {
+            return;
+        }
+        let mut all = Intervals::clone(&choice.exclude);
+        more.iter().for_each(|(first, last)| all.insert(first, last));
+        // An operator may have excluded these addresses from a pool to leave them to this range.
+        if choice.inline.is_none() || !without(choice.span, all.iter()).is_empty() {
+            choice.exclude = Arc::new(all);
+        }
+    }
+
+    /// What former pools and the pools around a range exclude, unless a declared pool that is no wider assigns it.
+    fn excluded_around(&self, range: &Choice) -> Intervals {
+        let (space, net) = (&range.pool.space, Span::of_net(range.cidr));
+        let mut excluded = Intervals::default();
+        for former in self.former_pools_in(space).filter(|it| it.spec.cidr.contains(&range.cidr)) {
+            let gateway = kept_out(former).map(IpNet::from);
+            for out in former.spec.exclude.iter().chain(&gateway) {
+                excluded.insert(number(out.network()), number(out.broadcast()));
+            }
+        }
+        let index = self.family_index(space, net.family);
+        for network in index.into_iter().flat_map(|it| it.cidrs.around(range.cidr)) {
+            let pools =
+                || network.names().filter_map(|name| self.pools.get(&range.pool.beside(name)));
+            for (first, last) in pools().flat_map(|pool| pool.exclude.iter()) {
+                excluded.insert(first, last);
+            }
+            if !excluded.is_empty() {
+                excluded = pools().filter(|it| !it.pool.inline).fold(excluded, unassigned_by);
+            }
+        }
+        excluded
+    }
+}
+
+/// Those of the numbers that a pool does not assign.
+fn unassigned_by(numbers: Intervals, pool: &PoolEntry) -> Intervals {
+    let (parts, mut rest) = (pool.parts(), Intervals::default());
+    for (first, last) in numbers.iter() {
+        let holes = parts.iter().map(|part| (part.first, part.last));
+        without(Span { first, last, ..pool.span }, holes)
+            .iter()
+            .for_each(|it| rest.insert(it.first, it.last));
+    }
+    rest
+}

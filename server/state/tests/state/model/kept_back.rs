@@ -1,0 +1,94 @@
+//! What a request, a former pool or a pool around a range keeps back.
+
+use std::net::IpAddr;
+
+use quorate_state::command::{Allocate, PoolChoice, PoolSpec};
+use quorate_state::types::PoolKey;
+
+use super::range::Choice;
+use super::{Kind, Model};
+
+impl Model {
+    /// Before a pool is deleted or widened.
+    pub(super) fn remember(&mut self, key: &PoolKey) {
+        let Some(spec) = self.pools.get(key).map(|it| it.spec.clone()) else { return };
+        let says_more =
+            key.name != spec.cidr.to_string() || spec.gateway.is_some() || !spec.exclude.is_empty();
+        if self.version >= 5 && self.parent(&spec).is_none() && says_more {
+            self.former.retain(|it| (&it.key, it.cidr) != (key, spec.cidr));
+            self.former.push(spec);
+        }
+    }
+
+    pub(super) fn may_skip(&self, key: &PoolKey) -> bool {
+        let had_name = |it: &PoolSpec| {
+            it.key.space == key.space && [&it.key.name, &it.placement.group].contains(&&key.name)
+        };
+        self.version < 5 || self.former.iter().any(had_name)
+    }
+
+    pub(super) fn keep_back(&self, choice: &mut Choice, asked: &PoolChoice, ask: &Allocate) {
+        let is_range = matches!(asked, PoolChoice::Inline(_));
+        let is_kept = |address: &IpAddr| match is_range {
+            true => self.is_excluded_around(choice, *address),
+            false => ask.exclude.iter().any(|net| net.contains(address)),
+        };
+        let rest = Vec::from_iter(choice.addresses.iter().copied().filter(|it| !is_kept(it)));
+        if self.version >= 5 && !(is_range && rest.is_empty()) {
+            choice.addresses = rest;
+        }
+    }
+
+    /// The narrowest pools that assign or exclude the address decide. Without any, the former pools do.
+    fn is_excluded_around(&self, range: &Choice, address: IpAddr) -> bool {
+        let is_around =
+            |spec: &PoolSpec| spec.key.space == range.pool.space && spec.cidr.contains(&range.cidr);
+        let names_it = |spec: &PoolSpec| spec.exclude.iter().any(|net| net.contains(&address));
+        let opinions = self.pools.values().filter(|it| is_around(&it.spec)).filter_map(|pool| {
+            let spec = &pool.spec;
+            let assigns = !pool.is_made && self.offered(spec).contains(&address);
+            let excludes = names_it(spec) || self.is_excluded_by_parent(spec, address);
+            (assigns || excludes).then_some((spec.cidr.prefix_len(), assigns))
+        });
+        let was_kept =
+            |it: &PoolSpec| names_it(it) || it.gateway == Some(address) && !it.allocate_gateway;
+        opinions.max().map_or_else(
+            || self.former.iter().any(|it| is_around(it) && was_kept(it)),
+            |(_, assigns)| !assigns,
+        )
+    }
+
+    /// The name servers of a request with these choices.
+    pub(super) fn is_name_server(
+        &self,
+        ask: &Allocate,
+        slots: &[Vec<Choice>],
+        address: IpAddr,
+    ) -> bool {
+        let names_it = |spec: &PoolSpec| spec.dns.nameservers.contains(&address.to_string());
+        let of_pool = |choice: &Choice| {
+            let spec =
+                choice.to_make.as_ref().or_else(|| Some(&self.pools.get(&choice.pool)?.spec));
+            spec.is_some_and(|it| names_it(it) || self.parent(it).is_some_and(names_it))
+        };
+        self.version >= 5
+            && (ask.name_servers.contains(&address) || slots.iter().flatten().any(of_pool))
+    }
+
+    /// Refuses a router that no pod has yet, at the address of a pod.
+    pub(super) fn check_routers(&self, ask: &Allocate, choice: &Choice) -> Result<(), Kind> {
+        let space = &choice.pool.space;
+        let given = self.holdings.values().flat_map(|holding| &holding.given);
+        let is_wrong = |router: &IpAddr| {
+            choice.cidr.contains(router)
+                && self.owner(space, *router).is_some()
+                && !self.may_be_router_pod(space, *router)
+                && !given.clone().any(|it| it.pool.space == *space && it.routers.contains(router))
+        };
+        let mut routers = choice.gateway.into_iter().chain(ask.routers.iter().copied());
+        routers
+            .find(is_wrong)
+            .filter(|_| self.version >= 5)
+            .map_or(Ok(()), |it| Err(Kind::GatewayInUse(it)))
+    }
+}
