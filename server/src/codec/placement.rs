@@ -115,6 +115,7 @@ pub(super) fn label_node(request: &v1::LabelNodeRequest) -> Result<Command, Malf
             label_key(field, key)
         })?,
         replaces: request.replace,
+        is_copy: request.copy,
     };
     if let Some(key) = change.remove.iter().find(|key| change.set.contains_key(*key)) {
         return Err(Malformed::new("remove", key, "is also set; do one of the two"));
@@ -169,5 +170,14 @@ pub(super) fn label_messages(labels: &Labels) -> Vec<v1::Label> {
 
 /// A node with its labels.
 pub fn node_labels(node: &NodeKey, labels: &Labels) -> v1::NodeLabels {
-    v1::NodeLabels { node: Some(view::node(node)), labels: label_messages(labels) }
+    v1::NodeLabels {
+        node: Some(view::node(node)),
+        labels: label_messages(labels),
+        ..Default::default()
+    }
+}
+
+/// The labels that a controller has copied.
+pub fn copied_labels(labels: &Labels) -> v1::CopiedLabels {
+    v1::CopiedLabels { labels: label_messages(labels) }
 }

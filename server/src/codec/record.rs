@@ -6,6 +6,7 @@ use std::sync::Arc;
 use prost::Message;
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::command::ReservationSpec;
+use quorate_state::placement::Labels;
 use quorate_state::record::{
     AskedRange, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation, Responder, Waiter,
 };
@@ -81,8 +82,9 @@ pub fn encode(record: &Record) -> Vec<u8> {
         Record::Enrolment(one) => access::enrolment_message(one).encode_to_vec(),
         Record::Revocation(one) => access::revocation_message("", one).encode_to_vec(),
         Record::Registration(one) => access::registration_message("", one).encode_to_vec(),
-        Record::Labels(labels) => {
-            v1::NodeLabels { node: None, labels: placement::label_messages(labels) }.encode_to_vec()
+        Record::Labels(labels) | Record::CopiedLabels(labels) => {
+            v1::NodeLabels { labels: placement::label_messages(labels), ..Default::default() }
+                .encode_to_vec()
         }
         Record::Reservation(reservation) => {
             storage::ReservationRecord { reservation: Some(view::reservation(reservation)) }
@@ -144,9 +146,8 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
         Key::Registration(_) => {
             Record::Registration(access::registration(Message::decode(bytes)?).into())
         }
-        Key::Labels(_) => Record::Labels(
-            placement::labels("labels", &v1::NodeLabels::decode(bytes)?.labels)?.into(),
-        ),
+        Key::Labels(_) => Record::Labels(decode_labels(bytes)?),
+        Key::CopiedLabels(_) => Record::CopiedLabels(decode_labels(bytes)?),
         Key::Reservation(_) => {
             let record = storage::ReservationRecord::decode(bytes)?;
             let mut message = parse::required("reservation", &record.reservation)?.clone();
@@ -187,6 +188,10 @@ fn cluster_record(cluster: &Cluster) -> storage::ClusterRecord {
         closed: cluster.is_closed,
         pools_checked: cluster.pools_checked.map(view::revision),
     }
+}
+
+fn decode_labels(bytes: &[u8]) -> Result<Arc<Labels>, RecordError> {
+    Ok(placement::labels("labels", &v1::NodeLabels::decode(bytes)?.labels)?.into())
 }
 
 fn decode_pool(bytes: &[u8]) -> Result<Pool, RecordError> {

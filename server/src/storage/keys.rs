@@ -106,6 +106,7 @@ pub(super) fn record(key: &Key) -> Vec<u8> {
         Key::Labels(node) => out.byte(12).node(node),
         Key::Vacated(first) => out.byte(13).address(&first.space, first.address),
         Key::FormerPool(pool) => out.byte(14).pool(pool),
+        Key::CopiedLabels(node) => out.byte(15).node(node),
     };
     out.0
 }
@@ -137,6 +138,7 @@ pub fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
             12 => Key::Labels(input.node()?),
             13 => Key::Vacated(input.address()?),
             14 => Key::FormerPool(input.pool()?),
+            15 => Key::CopiedLabels(input.node()?),
             _ => return None,
         })
     };

@@ -58,6 +58,7 @@ fn key() -> impl Strategy<Value = Key> {
         text().prop_map(Key::Revocation),
         text().prop_map(Key::Registration),
         attachment().prop_map(|a| Key::Labels(a.node)),
+        attachment().prop_map(|a| Key::CopiedLabels(a.node)),
     ]
 }
 

@@ -1,4 +1,4 @@
-//! Copies the labels of the Nodes that pools use, and removes all others.
+//! Copies the labels of the Nodes that pools use. Labels that an operator has set in Quorate stay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,39 +58,72 @@ async fn round(controller: &Controller) -> Result<()> {
         return Ok(());
     }
     let stored = placement::labels(session, Some(&controller.node(""))).await?;
-    let stored: BTreeMap<String, Labels> = stored
-        .into_iter()
-        .map(|one| (one.node.unwrap_or_default().name, view::placement::labels(one.labels)))
-        .collect();
+    let stored = BTreeMap::from_iter(stored.into_iter().map(Stored::with_name));
     let names: BTreeSet<&String> = nodes.keys().chain(stored.keys()).collect();
-    let differing =
-        names.into_iter().filter(|name| nodes.get(*name).map(|it| &it.labels) != stored.get(*name));
+    let differing = names
+        .into_iter()
+        .filter(|name| !agrees(stored.get(*name), nodes.get(*name).map(|it| &it.labels)));
     let copies = differing.map(|name| copy(controller, name, &keys, stored.get(name)));
     let refusals: Vec<_> = stream::iter(copies).buffer_unordered(AT_ONCE).try_collect().await?;
     set_keys(&controller.copied_keys, &keys);
     refusals.into_iter().flatten().next().map_or(Ok(()), Err)
 }
 
-/// Gives Quorate the present labels of a Node. Those of a deleted one become unknown, since the next of its name may stand
+/// The labels of a node in Quorate.
+struct Stored {
+    all: Labels,
+    /// `None` if no controller has copied any.
+    copied: Option<Labels>,
+    /// False below cluster version 5, where all labels count as an operator's.
+    marks_copies: bool,
+}
+
+impl Stored {
+    fn with_name(node: v1::NodeLabels) -> (String, Stored) {
+        let copied = node.copied.map(|it| view::placement::labels(it.labels));
+        (
+            node.node.unwrap_or_default().name,
+            Stored {
+                all: view::placement::labels(node.labels),
+                copied,
+                marks_copies: node.marks_copies,
+            },
+        )
+    }
+}
+
+/// Whether Quorate needs no change for a Node with these labels, or for a name without a Node.
+fn agrees(stored: Option<&Stored>, node: Option<&Labels>) -> bool {
+    match (stored, node) {
+        (None, _) => node.is_none(),
+        (Some(stored), None) => stored.copied.is_none(),
+        (Some(stored), Some(node)) if stored.marks_copies => stored.copied.as_ref() == Some(node),
+        (Some(stored), Some(node)) => {
+            node.iter().all(|(key, value)| stored.all.get(key) == Some(value))
+        }
+    }
+}
+
+/// Gives Quorate the present labels of a Node. The labels of a deleted one become unknown, since the next of its name may stand
 /// in another rack. A refusal that concerns only this node is returned, so that the others go on.
 async fn copy(
     controller: &Controller,
     name: &str,
     keys: &Keys,
-    stored: Option<&Labels>,
+    stored: Option<&Stored>,
 ) -> Result<Option<Error>> {
     let Controller { kubernetes, session, health, .. } = controller;
     let api = kubernetes.cluster_api::<Node>();
     let node = kubernetes.request(format!("read Node {name}"), api.get_metadata_opt(name)).await?;
     let labels = node.map(|node| labels_of(node.metadata, keys));
-    if labels.as_ref() == stored {
+    if agrees(stored, labels.as_ref()) {
         return Ok(None);
     }
     let set = labels.clone().into_iter().flatten().map(|(key, value)| v1::Label { key, value });
     let request = v1::LabelNodeRequest {
         node: Some(controller.node(name)),
         set: set.collect(),
-        replace: labels.is_some(),
+        copy: labels.is_some(),
         forget: labels.is_none(),
         ..Default::default()
     };

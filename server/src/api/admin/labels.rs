@@ -1,8 +1,11 @@
 //! `quorate.v1.Labels`: the labels of nodes.
 
+use std::sync::Arc;
+
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
 use quorate_state::Done;
+use quorate_state::placement::Labels;
 use quorate_state::types::NodeKey;
 
 use crate::api::edge::{Call, Edge};
@@ -19,7 +22,10 @@ impl Handler for v1::LabelNodeRequest {
         Route::change(|call| {
             let labelled =
                 call.node(&self.node).labels("set", &self.set).list("remove", &self.remove);
-            labelled.flag("replace", self.replace).flag("forget", self.forget)
+            labelled
+                .flag("replace", self.replace)
+                .flag("forget", self.forget)
+                .flag("copy", self.copy)
         })
     }
 
@@ -48,12 +54,12 @@ impl Handler for v1::ListLabelsRequest {
                 all.filter(|(node, _)| Some(*node) != after.as_ref() && is_wanted(node, &wanted));
             let (page, next) =
                 pages::cut(all, size, |(node, _)| pages::join(&[&node.cluster, &node.name]));
-            (
-                page.into_iter()
-                    .map(|(node, labels)| placement::node_labels(node, labels))
-                    .collect(),
-                next,
-            )
+            let view = |(node, labels): (&NodeKey, &Arc<Labels>)| v1::NodeLabels {
+                copied: state.copied_labels(node).map(|it| placement::copied_labels(it)),
+                marks_copies: state.has_version_5(),
+                ..placement::node_labels(node, labels)
+            };
+            (page.into_iter().map(view).collect(), next)
         });
         Ok(v1::ListLabelsResponse { header, nodes, next_page_token })
     }

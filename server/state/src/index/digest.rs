@@ -56,6 +56,9 @@ pub(crate) fn of_write(write: &Write) -> u128 {
         Write::FormerPool(key, pool) => {
             pool.as_ref().map(|it| bytes.tag(14).pool_key(key).pool(it))
         }
+        Write::CopiedLabels(key, one) => {
+            one.as_ref().map(|one| bytes.tag(15).node_key(key).labels(one))
+        }
         Write::Vacated(first, last) => {
             last.map(|last| bytes.tag(13).address_key(first).address(last))
         }

@@ -76,6 +76,9 @@ impl State {
             }
             (Key::Labels(key), Record::Labels(labels)) => Write::Labels(key, Some(labels)),
             (Key::FormerPool(key), Record::FormerPool(pool)) => Write::FormerPool(key, Some(pool)),
+            (Key::CopiedLabels(key), Record::CopiedLabels(one)) => {
+                Write::CopiedLabels(key, Some(one))
+            }
             (Key::Vacated(first), Record::Vacated(last)) => {
                 if Family::of(first.address) != Family::of(last) || first.address > last {
                     return Err(Corrupt::Contradiction(Box::new(Key::Vacated(first))));

@@ -36,6 +36,7 @@ pub struct State {
     /// The nodes that have a retired machine, each after its [`Node::reports_from`].
     pub(crate) with_retired: BTreeSet<(Option<Revision>, NodeKey)>,
     pub(crate) labels: BTreeMap<NodeKey, Arc<Labels>>,
+    pub(crate) copied_labels: BTreeMap<NodeKey, Arc<Labels>>,
     pub(crate) access: AccessRecords,
     pub(crate) spaces: BTreeMap<String, Space>,
     /// When cooling addresses become free.

@@ -49,6 +49,8 @@ pub enum Record {
     Registration(Arc<Registration>),
     /// Content of [`Key::Labels`].
     Labels(Arc<Labels>),
+    /// Content of [`Key::CopiedLabels`].
+    CopiedLabels(Arc<Labels>),
     /// Content of [`Key::Vacated`].
     Vacated(IpAddr),
     /// Content of [`Key::FormerPool`].
@@ -70,6 +72,7 @@ pub(crate) enum Write {
     Revocation(String, Option<Arc<Revocation>>),
     Registration(String, Option<Arc<Registration>>),
     Labels(NodeKey, Option<Arc<Labels>>),
+    CopiedLabels(NodeKey, Option<Arc<Labels>>),
     Vacated(AddressKey, Option<IpAddr>),
     FormerPool(PoolKey, Option<Arc<Pool>>),
 }
@@ -91,6 +94,9 @@ impl Write {
                 (Key::Registration(key), new.map(Record::Registration))
             }
             Write::Labels(key, new) => (Key::Labels(key), new.map(Record::Labels)),
+            Write::CopiedLabels(key, new) => {
+                (Key::CopiedLabels(key), new.map(Record::CopiedLabels))
+            }
             Write::Vacated(key, new) => (Key::Vacated(key), new.map(Record::Vacated)),
             Write::FormerPool(key, new) => (Key::FormerPool(key), new.map(Record::FormerPool)),
         }

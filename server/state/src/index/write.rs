@@ -25,6 +25,17 @@ fn set<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, key: &K, new: Option<V>) -> 
     }
 }
 
+/// The same, but returns the write that undoes it.
+fn replace<K: Ord + Clone, V>(
+    map: &mut BTreeMap<K, V>,
+    key: K,
+    new: Option<V>,
+    undo: fn(K, Option<V>) -> Write,
+) -> Write {
+    let old = set(map, &key, new);
+    undo(key, old)
+}
+
 impl State {
     /// Applies one write, and returns the write that undoes it.
     pub(crate) fn write(&mut self, write: Write) -> Write {
@@ -34,10 +45,7 @@ impl State {
                 let old = self.write_pool(&key, new);
                 Write::Pool(key, old)
             }
-            Write::Cursor(key, new) => {
-                let old = set(&mut self.cursors, &key, new);
-                Write::Cursor(key, old)
-            }
+            Write::Cursor(key, new) => replace(&mut self.cursors, key, new, Write::Cursor),
             Write::Allocation(key, new) => {
                 let old = self.write_allocation(&key, new);
                 Write::Allocation(key, old)
@@ -64,28 +72,21 @@ impl State {
                 Write::Handover(key, old)
             }
             Write::Enrolment(key, new) => {
-                let old = set(&mut self.access.enrolments, &key, new);
-                Write::Enrolment(key, old)
+                replace(&mut self.access.enrolments, key, new, Write::Enrolment)
             }
             Write::Revocation(key, new) => {
-                let old = set(&mut self.access.revocations, &key, new);
-                Write::Revocation(key, old)
+                replace(&mut self.access.revocations, key, new, Write::Revocation)
             }
             Write::Registration(key, new) => {
-                let old = set(&mut self.access.registrations, &key, new);
-                Write::Registration(key, old)
+                replace(&mut self.access.registrations, key, new, Write::Registration)
             }
-            Write::Labels(key, new) => {
-                let old = set(&mut self.labels, &key, new);
-                Write::Labels(key, old)
+            Write::Labels(key, new) => replace(&mut self.labels, key, new, Write::Labels),
+            Write::CopiedLabels(key, new) => {
+                replace(&mut self.copied_labels, key, new, Write::CopiedLabels)
             }
-            Write::Vacated(key, new) => {
-                let old = set(&mut self.vacated, &key, new);
-                Write::Vacated(key, old)
-            }
+            Write::Vacated(key, new) => replace(&mut self.vacated, key, new, Write::Vacated),
             Write::FormerPool(key, new) => {
-                let old = set(&mut self.former_pools, &key, new);
-                Write::FormerPool(key, old)
+                replace(&mut self.former_pools, key, new, Write::FormerPool)
             }
         };
         self.sum = self.sum.wrapping_add(added).wrapping_sub(digest::of_write(&undo));

@@ -49,6 +49,8 @@ pub enum Key {
     Vacated(AddressKey),
     /// A [`Pool`] as it was before it was deleted or got another network. The name in this key is its network and its name.
     FormerPool(PoolKey),
+    /// Those labels of a node that a controller has copied. An operator has set the others.
+    CopiedLabels(NodeKey),
 }
 
 /// Facts about the whole cluster.

@@ -78,27 +78,13 @@ impl State {
         let handovers = self
             .handovers()
             .map(|one| (Key::Handover(one.spec.key()), Record::Handover(Arc::clone(one))));
-        let enrolments =
-            self.access.enrolments.iter().map(|(key, one)| {
-                (Key::Enrolment(key.clone()), Record::Enrolment(Arc::clone(one)))
-            });
-        let revocations =
-            self.access.revocations.iter().map(|(key, one)| {
-                (Key::Revocation(key.clone()), Record::Revocation(Arc::clone(one)))
-            });
-        let registrations = self.access.registrations.iter().map(|(key, one)| {
-            (Key::Registration(key.clone()), Record::Registration(Arc::clone(one)))
-        });
-        let access = enrolments.chain(revocations).chain(registrations);
-        let labels = self.labels.iter();
-        let labels =
-            labels.map(|(key, one)| (Key::Labels(key.clone()), Record::Labels(Arc::clone(one))));
-        let vacated = self.vacated.iter();
-        let vacated =
-            vacated.map(|(first, last)| (Key::Vacated(first.clone()), Record::Vacated(*last)));
-        let former = self.former_pools.iter();
-        let former = former
-            .map(|(key, it)| (Key::FormerPool(key.clone()), Record::FormerPool(Arc::clone(it))));
+        let access = copies(&self.access.enrolments, Key::Enrolment, Record::Enrolment)
+            .chain(copies(&self.access.revocations, Key::Revocation, Record::Revocation))
+            .chain(copies(&self.access.registrations, Key::Registration, Record::Registration));
+        let labels = copies(&self.labels, Key::Labels, Record::Labels);
+        let vacated = copies(&self.vacated, Key::Vacated, Record::Vacated);
+        let former = copies(&self.former_pools, Key::FormerPool, Record::FormerPool);
+        let copied = copies(&self.copied_labels, Key::CopiedLabels, Record::CopiedLabels);
         let named = cluster.into_iter().chain(pools).chain(cursors).chain(allocations);
         Box::new(
             named
@@ -110,7 +96,8 @@ impl State {
                 .chain(access)
                 .chain(labels)
                 .chain(vacated)
-                .chain(former),
+                .chain(former)
+                .chain(copied),
         )
     }
 
@@ -238,4 +225,13 @@ impl State {
 
 fn address_key(space: &str, family: Family, number: u128) -> AddressKey {
     AddressKey { space: space.to_owned(), address: family.address(number) }
+}
+
+/// The records of a kind that has no index.
+fn copies<K: Clone, V: Clone>(
+    all: &BTreeMap<K, V>,
+    key: fn(K) -> Key,
+    record: fn(V) -> Record,
+) -> impl Iterator<Item = (Key, Record)> {
+    all.iter().map(move |(at, content)| (key(at.clone()), record(content.clone())))
 }

@@ -95,6 +95,7 @@ impl State {
         records.extend(copies(&self.access.revocations, Write::Revocation));
         records.extend(copies(&self.access.registrations, Write::Registration));
         records.extend(copies(&self.labels, Write::Labels));
+        records.extend(copies(&self.copied_labels, Write::CopiedLabels));
         records.extend(copies(&self.former_pools, Write::FormerPool));
         Settings { cluster: self.cluster.clone(), records }
     }

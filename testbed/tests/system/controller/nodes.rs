@@ -28,20 +28,25 @@ async fn labels(site: &Site) -> Result<String> {
 /// Its rounds are a minute apart, so that only the watches can explain what happens.
 async fn labels_follow_the_nodes(site: &mut Site) -> Result<()> {
     site.cluster.ctl_line("node label west/other rack=w")?;
+    site.cluster.ctl_line("node label local/a row=7")?;
+    site.cluster.ctl_line("node label local/next rack=r9")?;
     site.create("nodes/a", labelled(json!({"rack": "r1", "zone": "z1"}))).await?;
     site.start_controller("--interval=1m")?;
     site.create("pools/r1", json!({"cidr": "10.1.0.0/24", "nodeLabels": {"rack": "r1"}})).await?;
     site.until_ready(&["pools/r1"]).await?;
-    assert_eq!(labels(site).await?, "<a[rack=r1] first[] other[rack=w]>");
+    assert_eq!(labels(site).await?, "<a[rack=r1,row=7] first[] next[rack=r9] other[rack=w]>");
     let audit = site.cluster.ctl_line("audit -o csv")?;
     ensure!(audit.lines().nth(1).is_some_and(|newest| newest.contains("ApplyPools")), "{audit}");
 
+    site.patch("nodes/a", labelled(json!({"rack": null}))).await?;
+    until_contains("<a[row=7] first[]", async || labels(site).await).await?;
     site.patch("nodes/first", labelled(json!({"rack": "r2"}))).await?;
     site.remove("nodes/a").await?;
     site.create("nodes/b", labelled(json!({"zone": "z2"}))).await?;
-    until_contains("<b[] first[rack=r2] other", async || labels(site).await).await?;
+    until_contains("<b[] first[rack=r2] next[rack=r9] other", async || labels(site).await).await?;
     site.patch("pools/r1", json!({"spec": {"nodeLabels": {"rack": null, "zone": "z2"}}})).await?;
     site.until_ready(&["pools/r1"]).await?;
+    site.cluster.ctl_line("node label local/next --forget")?;
     site.cluster.allocate("b", "r1", "web").await?;
     site.cluster
         .client()

@@ -85,6 +85,8 @@ async fn explain_follows_a_pod_from_its_refusal_to_its_address() -> Result<()> {
     let cluster = Cluster::single().await?;
     ok(&cluster, "pool create a --space blue --cidr 10.1.0.0/24");
     ok(&cluster, "pool disable a --space blue");
+    ok(&cluster, "pool create b --space blue --cidr 10.2.0.0/24");
+    ok(&cluster, "pool delete b --space blue");
     let plugin = plugin(&cluster, json!({"space": "blue", "pools": [["a", "b"]]}))?;
     assert!(!add(&plugin, "db-0")?.success && !add(&plugin, "db-0")?.success);
     let explain = || ok(&cluster, "explain secret-shop/db-0");

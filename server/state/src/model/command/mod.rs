@@ -186,6 +186,9 @@ pub struct LabelChange {
     pub remove: Vec<String>,
     /// Remove all labels that are not in `set`.
     pub replaces: bool,
+    /// `set` is what a controller has found in Kubernetes. The labels that it has copied earlier are removed, and those of an
+    /// operator stay.
+    pub is_copy: bool,
 }
 
 /// Position and time of a command.

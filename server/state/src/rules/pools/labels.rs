@@ -1,9 +1,10 @@
-//! An operator sets the labels of a node. That decides only where its next pods get addresses.
+//! An operator or a controller sets the labels of a node. That decides only where its next pods get addresses.
 
 use std::sync::Arc;
 
 use quorate_proto::limits::{MAX_LABELS, MAX_NODES};
 
+use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::command::LabelChange;
 use crate::model::outcome::{Done, Outcome};
@@ -15,10 +16,14 @@ use crate::rules::pools::layout::invalid;
 impl Apply<'_> {
     pub(crate) fn label_node(&mut self, node: &NodeKey, change: Option<&LabelChange>) -> Outcome {
         let old = self.state.labels(node);
+        let was_copied = self.state.copied_labels(node);
         let new = change.map(|change| {
             let kept = old.filter(|_| !change.replaces);
             let mut labels = kept.map(|old| Labels::clone(old)).unwrap_or_default();
-            labels.retain(|key, _| !change.remove.contains(key));
+            let outdated = was_copied.filter(|_| change.is_copy);
+            labels.retain(|key, _| {
+                !change.remove.contains(key) && outdated.is_none_or(|it| !it.contains_key(key))
+            });
             labels.extend(change.set.clone());
             Arc::new(labels)
         });
@@ -34,9 +39,35 @@ impl Apply<'_> {
             );
             return Err(invalid("node", node, &problem));
         }
-        if old != new.as_ref() {
+        let copied = change
+            .filter(|_| self.state.has_version_5())
+            .and_then(|it| copied_after(was_copied, it));
+        let (has_changed, has_other_copies) = (old != new.as_ref(), was_copied != copied.as_ref());
+        if has_changed {
             self.write(Write::Labels(node.clone(), new.clone()));
+        }
+        if has_other_copies {
+            self.write(Write::CopiedLabels(node.clone(), copied));
         }
         Ok(Done::Labelled(new))
     }
+}
+
+impl State {
+    /// The labels of a node that a controller has copied; `None` if none has looked at the node.
+    pub fn copied_labels(&self, node: &NodeKey) -> Option<&Arc<Labels>> {
+        self.copied_labels.get(node)
+    }
+}
+
+/// A label that an operator changes is no copy any more.
+fn copied_after(before: Option<&Arc<Labels>>, change: &LabelChange) -> Option<Arc<Labels>> {
+    if change.is_copy {
+        return Some(Arc::new(change.set.clone()));
+    }
+    let mut copied = Labels::clone(before?);
+    copied.retain(|key, _| {
+        !change.replaces && !change.remove.contains(key) && !change.set.contains_key(key)
+    });
+    Some(Arc::new(copied))
 }

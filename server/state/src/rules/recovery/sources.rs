@@ -79,6 +79,9 @@ impl State {
         for (key, labels) in &other.labels {
             if !self.labels.contains_key(key) {
                 self.write(Write::Labels(key.clone(), Some(Arc::clone(labels))));
+                if let Some(copied) = other.copied_labels.get(key) {
+                    self.write(Write::CopiedLabels(key.clone(), Some(Arc::clone(copied))));
+                }
             }
         }
         for (name, registration) in other.registrations() {

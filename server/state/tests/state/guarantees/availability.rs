@@ -50,6 +50,8 @@ proptest! {
                     let reported = (first.slot, first.allocated, first.capacity);
                     assert_eq!(reported, (slot, allocated, capacity));
                 }
+                // That is no lack of room.
+                Err(Refusal::GatewayInUse { .. }) => assert_eq!(full, []),
                 Err(refused) => assert!(!full.is_empty(), "{refused}"),
             }
         })?;

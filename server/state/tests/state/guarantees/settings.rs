@@ -35,6 +35,7 @@ fn expected(state: &State) -> Vec<(Key, Record)> {
         | Record::Revocation(_)
         | Record::Registration(_)
         | Record::FormerPool(_)
+        | Record::CopiedLabels(_)
         | Record::Labels(_) => true,
     };
     let mut records = Vec::from_iter(state.records().filter(is_kept));

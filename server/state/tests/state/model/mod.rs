@@ -168,6 +168,8 @@ pub(crate) struct Model {
     pub(crate) resting: BTreeMap<(String, IpAddr), Resting>,
     pub(crate) nodes: BTreeMap<NodeKey, NodeFacts>,
     pub(crate) labels: BTreeMap<NodeKey, Labels>,
+    /// The keys of the labels that a controller has copied.
+    pub(crate) copied: BTreeMap<NodeKey, BTreeSet<String>>,
     pub(crate) reservations: Vec<ReservationSpec>,
     /// The addresses that may count as vacated. The state may forget more.
     pub(crate) vacated: BTreeSet<(String, IpAddr)>,

@@ -41,7 +41,7 @@ impl Model {
             self.end_as(key, true);
         }
         if machine.is_none() {
-            self.labels.remove(node);
+            self.label(node, None);
             self.take_subnets(node, revision);
         }
         Ok(Expected::Retired(dead))
@@ -49,8 +49,15 @@ impl Model {
 
     pub(super) fn label(&mut self, node: &NodeKey, change: Option<&LabelChange>) -> Expected {
         let old = self.labels.remove(node).unwrap_or_default();
-        if let Some(LabelChange { set, remove, replaces }) = change {
-            let kept = old.into_iter().filter(|(key, _)| !replaces && !remove.contains(key));
+        let copied = self.copied.remove(node).unwrap_or_default();
+        if let Some(LabelChange { set, remove, replaces, is_copy }) = change {
+            let stays = |key: &String| {
+                !replaces && !remove.contains(key) && !(*is_copy && copied.contains(key))
+            };
+            let kept = old.into_iter().filter(|(key, _)| stays(key));
+            let untouched = copied.iter().filter(|key| stays(key) && !set.contains_key(*key));
+            let new = set.keys().filter(|_| *is_copy && self.version >= 5);
+            self.copied.insert(node.clone(), untouched.chain(new).cloned().collect());
             self.labels.insert(node.clone(), kept.chain(set.clone()).collect());
         }
         Expected::Labelled(self.labels.get(node).cloned())

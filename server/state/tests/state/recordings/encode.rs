@@ -229,12 +229,13 @@ fn declaration(all: &Declaration) -> v1::ApplyPoolsRequest {
 }
 
 fn label(node: &NodeKey, change: Option<&LabelChange>) -> v1::LabelNodeRequest {
-    let LabelChange { set, remove, replaces } = change.cloned().unwrap_or_default();
+    let LabelChange { set, remove, replaces, is_copy } = change.cloned().unwrap_or_default();
     message!(v1::LabelNodeRequest {
         node: view::node(node),
         set: placement::node_labels(node, &set).labels,
         remove: remove,
         replace: replaces,
+        copy: is_copy,
         forget: change.is_none()
     })
 }

@@ -81,11 +81,12 @@ pub(super) fn set(placement: &mut Placement, name: &str, value: &str) -> Result<
 }
 
 pub(super) fn label(words: &Words<'_>) -> Result<Command, String> {
-    words.only(&["set", "remove", "replace", "forget"])?;
+    words.only(&["set", "remove", "replace", "forget", "copy"])?;
     let change = LabelChange {
         set: labels(words.text("set").unwrap_or_default()),
         remove: words.list("remove")?,
         replaces: words.has("replace"),
+        is_copy: words.has("copy"),
     };
     Ok(Command::LabelNode {
         node: node(words.plain(0)?),

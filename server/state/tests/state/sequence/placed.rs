@@ -286,7 +286,11 @@ fn labels() -> impl Strategy<Value = Labels> {
 
 fn label() -> impl Strategy<Value = Placing> {
     let remove = option::weighted(0.2, Just("rack".to_owned())).prop_map(Vec::from_iter);
-    let change = (labels(), remove, any::<bool>())
-        .prop_map(|(set, remove, replaces)| LabelChange { set, remove, replaces });
+    let change = (labels(), remove, 0..3_u8).prop_map(|(set, remove, how)| LabelChange {
+        set,
+        remove,
+        replaces: how == 1,
+        is_copy: how == 2,
+    });
     (0..2_u8, option::weighted(0.9, change)).prop_map(|(node, change)| Placing::Label(node, change))
 }
