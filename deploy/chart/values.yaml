@@ -127,17 +127,18 @@ dra:
   profiles: {}
 
 controller:
-  # -- Run the controller: healing after lost disks, pools as objects, labels of nodes, deleted nodes. See
+  # -- Run the controller: healing after lost disks, pools as objects, labels of nodes, deleted nodes. Unset, it runs
+  # wherever the chart makes its certificate: not with `tls.method=provided` or `server.external`. See
   # `docs/operate/controller.md`.
   # @ {type: [boolean, "null"]}
-  enabled: false
+  enabled: null
   # -- Number of its pods. One is enough, since no address depends on it.
   # @ {type: [integer, "null"], minimum: 1, maximum: 3}
   replicas: 1
   # -- Install the CRDs Pool and Reservation, and make Quorate match their objects.
   # @ {type: [boolean, "null"]}
   pools: true
-  # -- Copy the labels of nodes that pools use. That replaces those of `quoratectl node label`.
+  # -- Copy the labels of nodes that pools use.
   # @ {type: [boolean, "null"]}
   labels: true
   # -- Give pods DNS names on additional networks. The controller may then read all Services and pods, and write all

@@ -25,6 +25,7 @@ EVERYTHING = ",".join([
 ON_CLAIM = "backup.claimName=backups"
 IN_S3 = "backup.s3.url=s3://backups/quorate,backup.s3.secretName=s3,backup.s3.caConfigMap=ca"
 CONTROLLER = "controller.enabled=true"
+NO_CONTROLLER = "controller.enabled=false"
 REFUSE = "enrolment.sharedCertificate=refuse"
 ON_HOST = "server.hostNetwork=true,server.clusterIPs={10.96.0.20,10.96.0.21,10.96.0.22},nodes.layout=openshift"
 JOINED = "clusterName=east,server.external={a=10.0.0.1:7600,b=[fd00::2]:7600,c=10.0.0.3:30762}"
@@ -53,6 +54,7 @@ VARIANTS = {
     f"{IN_S3},nodes.layout=openshift": set(),
     f"{ON_CLAIM},tls.method=certManager": {"binaries_accept_their_settings"},
     CONTROLLER: set(),
+    NO_CONTROLLER: set(),
     f"{CONTROLLER},controller.healing.enabled=false": set(),
     f"{CONTROLLER},controller.healing.skipUnknownNodes=false,server.storage.type=emptyDir": {"a_majority_keeps_running"},
     f"{CONTROLLER},server.replicas=1": {"a_majority_keeps_running"},
@@ -78,9 +80,9 @@ REFUSED = {
     "clusterName=a/b": "clusterName", "hooks.checkReplicas=null": "checkReplicas", "server=null": "schema",
     "server.storage.size=8GB": "size", "agent.resources.limit.cpu=1": "limit", "tls.issuerRef.name=x": "certManager",
     f"{ON_CLAIM},{IN_S3}": "choose one", "backup.s3.url=s3://b": "secretName", "backup.s3.url=https://b": "url",
-    "controller.retireNodes.enabled=true": "set both", f"{CONTROLLER},controller.retireNodes.afterMinutes=1": "afterMinutes",
-    "controller.names=true": "set both",
-    "server.storage.type=emptyDir": "controller.enabled", "server.storage.type=emptydir": "emptyDir",
+    f"{NO_CONTROLLER},controller.retireNodes.enabled=true": "set both", f"{CONTROLLER},controller.retireNodes.afterMinutes=1": "afterMinutes",
+    f"{NO_CONTROLLER},controller.names=true": "set both",
+    f"{NO_CONTROLLER},server.storage.type=emptyDir": "controller.enabled", "server.storage.type=emptydir": "emptyDir",
     f"{CONTROLLER},server.storage.type=emptyDir,controller.healing.enabled=false": "healing",
     f"{CONTROLLER},server.storage.type=emptyDir,server.storage.className=fast": "className",
     "backup.keep=0": "keep", f"{ON_CLAIM},backup.schedule=@daily": "maxAgeHours",
@@ -353,6 +355,11 @@ def problems(variants, overlays, facts):
         yield "the chart gives other objects when it is rendered again"
     if chart.render(f"{ON_CLAIM},backup.schedule=null,backup.keep=null,backup.maxAgeHours=null").all != variants[ON_CLAIM].all:
         yield "the templates have other defaults for backups than values.yaml"
+    if variants[""].all != variants[CONTROLLER].all:
+        yield "the controller is not on by default"
+    for values in (NO_CONTROLLER, "tls.method=provided", JOINED):
+        if variants[values].named("Deployment", "quorate-controller"):
+            yield f"the controller runs with {values}"
     unset = ("replicas", "pools", "labels", "healing", "retireNodes", "resources", "podAnnotations", "extraArgs")
     if chart.render(",".join([CONTROLLER, *(f"controller.{key}=null" for key in unset)])).all != variants[CONTROLLER].all:
         yield "the templates have other defaults for the controller than values.yaml"

@@ -42,7 +42,7 @@ def described_values():
                     default = default[name]
                 if path == ["nodes", "layout"]:
                     schema["enum"] = list(chart.read("layouts.yaml"))
-                yield path, default, {"type": TYPES[type(default)], **schema}
+                yield path, default, {"type": TYPES.get(type(default)), **schema}
             schema = None
 
 

@@ -3,7 +3,8 @@
 {{- $values := .Values.controller | default dict }}
 {{- $retire := $values.retireNodes | default dict }}
 {{- $healing := $values.healing | default dict }}
-{{- if $values.enabled -}}
+{{- $hasCertificate := not (or .Values.server.external (eq .Values.tls.method "provided")) }}
+{{- if or $values.enabled (and $hasCertificate (not (kindIs "bool" $values.enabled))) -}}
 replicas: {{ $values.replicas | default 1 }}
 pools: {{ ne (toString $values.pools) "false" }}
 labels: {{ ne (toString $values.labels) "false" }}

@@ -6,7 +6,7 @@ back_up() { run_job "$1" quorate-backup; }
 summary() { quoratectl --timeout 30s --output json doctor | jq -r '.checks[] | select(.check == "backups") | .summary' || true; }
 
 step "the manual's backups on a claim"
-chart install --set server.stopWaitSeconds=5
+chart install --set controller.enabled=false --set server.stopWaitSeconds=5
 start_pod old 1
 prints 'no schedule is set, so none is overdue' summary
 manual_file backups.md claim.yaml

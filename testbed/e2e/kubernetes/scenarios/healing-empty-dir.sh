@@ -3,7 +3,7 @@
 # shellcheck source=testbed/e2e/kubernetes/healing.sh
 . "$ROOT/testbed/e2e/kubernetes/healing.sh"
 
-VALUES=(--set controller.enabled=true --set server.storage.type=emptyDir)
+VALUES=(--set server.storage.type=emptyDir)
 
 # Argo CD runs the hooks at every sync, also right after a loss.
 lose_all_and_sync() {

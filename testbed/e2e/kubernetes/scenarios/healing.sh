@@ -20,7 +20,7 @@ lose_all_with_node_3() {
 
 step "helm install with the controller. Node 3 is switched off later, so it gets no replica"
 kubectl label node node-1 node-2 stays=true
-chart install --set controller.enabled=true,server.spread=false,server.nodeSelector.stays=true
+chart install --set server.spread=false,server.nodeSelector.stays=true
 for n in 1 2 3; do start_pod "pod$n" "$n"; done
 create_settings
 start_churn

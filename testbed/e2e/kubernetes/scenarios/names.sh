@@ -26,7 +26,7 @@ trap 'kill %1' EXIT
 within 60 prints 10.96.0.1 answers kubernetes.default.svc.cluster.local
 
 step "the manual turns the names on"
-chart install --wait --set controller.enabled=true
+chart install --wait
 manual names.md 'controller.names=true'
 wait_for_rollout
 

@@ -3,6 +3,9 @@
 
 plugins() { find node-?/opt/cni/bin -name quorate | wc -l; }
 
+# The controller would heal this loss by itself.
+chart() { helm "$1" quorate "$DIST"/quorate-*.tgz --namespace quorate --create-namespace --set controller.enabled=false "${@:2}"; }
+
 step "helm install"
 chart install
 start_pod old 1
@@ -21,7 +24,8 @@ within 60 says recover kubectl events --for pod/new
 prints Pending kubectl get pod new -o 'jsonpath={.status.phase}'
 
 step "after quoratectl recover, the new pod gets another address"
-quoratectl recover --yes
+refuses --without-backup quoratectl recover --yes
+quoratectl recover --yes --without-backup
 chart upgrade --install
 wait_for_pod new
 check_addresses old new
