@@ -53,6 +53,8 @@ pub struct Config {
     pub slow_heartbeats: bool,
     /// Whether an ADD that cannot probe waits for the agents' checks, as by default. That takes 5 s after each start.
     pub waits_for_agents: bool,
+    /// Whether the replicas expect a daily backup. Otherwise `doctor` warns that nothing keeps the settings.
+    pub expects_backups: bool,
     /// Whether to use TLS. Plain text works on loopback only.
     pub tls: bool,
     /// The location of each replica, by position; on loopback, in the cluster's own folder, by default.
@@ -73,6 +75,7 @@ impl Default for Config {
             show_logs: true,
             slow_heartbeats: true,
             waits_for_agents: false,
+            expects_backups: true,
             tls: false,
             locations: Vec::new(),
             binaries: None,
@@ -177,6 +180,9 @@ impl Cluster {
             }
             if !config.waits_for_agents {
                 location.environment.push(("QUORATE_WAIT_FOR_AGENTS_S".into(), "0".into()));
+            }
+            if config.expects_backups {
+                location.environment.push(("QUORATE_BACKUP_MAX_AGE_S".into(), "86400".into()));
             }
             let transport = match &security {
                 None => vec!["--insecure".to_owned()],

@@ -927,14 +927,17 @@ async fn a_recovery_is_shown_and_ended() {
     let name = file.to_str().unwrap();
     let finish = ["recovery", "finish", "--nodes", name];
     against(&recovering, &finish).await.assert_exit(2, &["--yes"]);
-    against(&recovering, &[&finish[..], &["--yes"]].concat()).await.assert_success();
+    let confirmed = [&finish[..], &["--yes"]].concat();
+    against(&recovering, &confirmed).await.assert_exit(1, &["no settings have survived"]);
+    against(&recovering, &[&confirmed[..], &["--without-backup"]].concat()).await.assert_success();
     let asked = recovering.asked().pop().unwrap();
     for name in [r#"name: "a""#, r#"name: "b""#] {
         assert!(asked.contains(name) && asked.matches("Node {").count() == 2, "{asked}");
     }
     let west = folder.path().join("west");
     std::fs::write(&west, "west/a").unwrap();
-    let both = [&finish[..], &["--yes", "--nodes", west.to_str().unwrap()]].concat();
+    let both =
+        [&finish[..], &["--yes", "--without-backup", "--nodes", west.to_str().unwrap()]].concat();
     against(&recovering, &both).await.assert_success();
     assert_eq!(recovering.asked().pop().unwrap().matches("Node {").count(), 3);
     std::fs::write(&file, "east/a\nnonsense\n").unwrap();

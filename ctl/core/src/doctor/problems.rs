@@ -280,10 +280,14 @@ checks! {
             "Keep the reservations for conflicts until the cluster has recorded the pods of every node.",
             "docs/operate/upgrade.md#reservations-for-conflicts";
     }
-    "backups": "The age of the newest backup, if backups are scheduled." {
+    "backups": "Whether something keeps the settings, and the age of the newest backup." {
         BACKUP_OVERDUE: Warning, "one is overdue",
             "A backup is overdue.",
             "docs/operate/alerts.md#quoratebackuptooold";
+        NO_COPY: Warning, "nothing keeps the settings",
+            "A loss of the disks would lose all pools, reservations and revocations. Turn the controller on, or run \
+             `quoratectl backup rotate FOLDER` regularly.",
+            "docs/operate/backups.md";
     }
     "probes": "The devices that have answered a probe. This check is shown only if there are any." {
         MANY_ADDRESSES: Warning, "a device answers for too many addresses",

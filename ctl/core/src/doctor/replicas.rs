@@ -210,10 +210,12 @@ pub(super) fn backups(survey: &Survey) -> Check {
     let max_ms = survey.statuses().map(|status| status.backup_max_age_ms).max().unwrap_or(0);
     let since = |wall_ms: u64| (wall_ms > 0).then(|| survey.now_ms.saturating_sub(wall_ms));
     let age_ms = since(newest.last_backup_wall_ms);
+    let has_controller = survey.statuses().any(|status| !status.controllers.is_empty());
     let summary = match age_ms {
         Some(age_ms) => format!("the newest is {} old", roughly(age_ms)),
         None if max_ms > 0 => "the first one is not due yet".to_owned(),
-        None => "no schedule is set, so none is overdue".to_owned(),
+        None if has_controller => "the controller keeps the settings".to_owned(),
+        None => "none is known".to_owned(),
     };
     // The first one has had at least as much time as the leader has led.
     let led_ms = survey.statuses().filter_map(|status| since(status.leads_since_wall_ms)).max();
@@ -226,7 +228,12 @@ pub(super) fn backups(survey: &Survey) -> Check {
             last.unwrap_or_default()
         )
     });
-    Check::new("backups", Some(summary)).find(&problems::BACKUP_OVERDUE, late)
+    // Only a leader knows of a controller.
+    let has_no_copy = led_ms.is_some() && age_ms.is_none() && max_ms == 0 && !has_controller;
+    Check::new("backups", Some(summary)).find(&problems::BACKUP_OVERDUE, late).find(
+        &problems::NO_COPY,
+        has_no_copy.then(|| "no controller, no schedule and no backup".to_owned()),
+    )
 }
 
 pub(super) fn certificates(survey: &Survey) -> Check {

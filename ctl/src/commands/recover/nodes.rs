@@ -13,6 +13,7 @@ use quorate_ctl_recovery::{Reports, expected_nodes};
 use quorate_proto::v1;
 use tokio::time::{Instant, sleep};
 
+use super::super::recovery::finish::NoSettings;
 use super::cluster::Replacement;
 use super::questions::{self, Fates};
 use super::view::{Losses, Outcome};
@@ -80,6 +81,13 @@ pub(super) async fn finish(
         return Ok(None);
     };
     let losses = Losses::read(session).await?;
+    if !asks
+        && losses.include_all_settings()
+        && !arguments.without_backup
+        && arguments.backups.is_empty()
+    {
+        return Err(NoSettings.into());
+    }
     if asks && (nodes.may_lack_some() || !knowledge.has_current_settings || losses.need_attention())
     {
         let others = questions::before_finishing(&losses, &reports.all()).await?;

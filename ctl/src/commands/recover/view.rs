@@ -36,6 +36,11 @@ pub(super) struct Losses {
 }
 
 impl Losses {
+    /// Whether the recovery began with neither a backup nor a disk.
+    pub(super) fn include_all_settings(&self) -> bool {
+        self.survived_wall_ms == 0
+    }
+
     /// Only a cluster that still recovers knows them.
     pub(super) async fn read(session: &Session) -> Result<Losses> {
         let v1::ListNodesResponse { survived_wall_ms, lost_pools, .. } =

@@ -40,6 +40,9 @@ pub(crate) struct Finish {
     /// each Kubernetes cluster
     #[arg(long, value_name = "FILE", required = true)]
     nodes: Vec<PathBuf>,
+    /// Finish although no settings have survived. Create the pools and reservations again first
+    #[arg(long)]
+    without_backup: bool,
     #[command(flatten)]
     confirmed: Confirmed,
 }
@@ -47,12 +50,15 @@ pub(crate) struct Finish {
 impl Verb for Finish {
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let Finish { nodes, confirmed } = self;
+        let Finish { nodes, without_backup, confirmed } = self;
         let nodes = nodes.iter().map(|file| read_list(file)).collect::<Result<Vec<_>>>()?.concat();
         if !confirmed.yes {
             confirm::require_terminal()?;
         }
         let recovery = read(session, "").await?;
+        if recovery.has_lost_all_settings() && !without_backup {
+            return Err(NoSettings.into());
+        }
         let known: BTreeSet<_> = recovery.nodes.iter().map(|node| node.cluster()).collect();
         if let Some(node) = nodes.iter().find(|node| !known.contains(node.cluster.as_str())) {
             note_unknown_cluster(&node.cluster);
@@ -82,6 +88,16 @@ impl Verb for Finish {
         )
     }
 }
+
+/// A recovery would end without any settings, and the operator has not said so.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "no settings have survived, so new pods could get addresses that were reserved or excluded. Load a backup with \
+     `quoratectl recover --backups`. Or create the pools and reservations again, and add --without-backup"
+)]
+pub(crate) struct NoSettings;
+
+impl PartError for NoSettings {}
 
 /// Why the list of nodes cannot be used.
 #[derive(Debug, thiserror::Error)]

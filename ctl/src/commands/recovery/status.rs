@@ -84,6 +84,11 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
+    /// Whether it began with neither a backup nor a disk.
+    pub(super) fn has_lost_all_settings(&self) -> bool {
+        self.recovering && self.survived_wall_ms == 0
+    }
+
     /// Names of the nodes that have not reported, and that the cluster takes for gone if these are all nodes.
     pub(crate) fn gone(&self, all: &[v1::Node]) -> String {
         let gone = self.nodes.iter().filter(|node| node.is_gone(all));

@@ -136,7 +136,7 @@ pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> 
     for (job, more) in [(Job::OmitCluster, west), (Job::FinishRecovery, north)] {
         nodes.push(more);
         fs::write(site.folder.path().join("nodes.txt"), nodes.join("\n"))?;
-        let arguments = ["recovery", "finish", "--yes", "--nodes", "nodes.txt"];
+        let arguments = ["recovery", "finish", "--yes", "--without-backup", "--nodes", "nodes.txt"];
         let began = Instant::now();
         let Err(why) = operate(site, task, (job, ""), &arguments).await? else { break };
         let took = began.elapsed();

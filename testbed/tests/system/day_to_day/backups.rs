@@ -145,3 +145,15 @@ async fn a_bucket_with_object_lock_gets_a_checksum() {
         site.command("backup rotate s3://locked/quorate").envs(variables).output().unwrap();
     assert!(output.status.success() && !stored.borrow().is_empty(), "{output:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_warns_until_something_keeps_the_settings() -> anyhow::Result<()> {
+    let cluster =
+        Cluster::start(Config { replicas: 1, expects_backups: false, ..Config::default() }).await?;
+    let doctor =
+        || anyhow::Ok(String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?);
+    assert!(doctor()?.contains("nothing keeps the settings"), "{}", doctor()?);
+    cluster.ctl_line("backup rotate .")?;
+    assert!(!doctor()?.contains("nothing keeps the settings"), "{}", doctor()?);
+    Ok(())
+}

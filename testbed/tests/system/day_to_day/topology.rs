@@ -217,8 +217,10 @@ async fn keeps_its_subnet(has_backup: bool) -> Result<()> {
         run(&cluster, "apply -f f.yaml")?;
     }
     std::fs::write(cluster.folder().join("nodes"), "local/b\n")?;
-    until("the report", PATIENCE, async || cluster.ctl_line("recovery finish --yes --nodes nodes"))
-        .await?;
+    until("the report", PATIENCE, async || {
+        cluster.ctl_line("recovery finish --yes --without-backup --nodes nodes")
+    })
+    .await?;
     assert_eq!(subnets(&cluster)?, ["b 10.4.0.4/30 10.4.0.6"]);
     for sandbox in ["first", "second"] {
         let again = until("the new pin", PATIENCE, async || got(&start(sandbox)?)).await?;

@@ -212,7 +212,7 @@ async fn after_a_skip_a_pod_waits_until_the_operator_accepts_the_risk() -> Resul
     fs::write(&nodes, "local/a\nlocal/b\n")?;
     cluster.ctl_line("cluster init")?;
     cluster.ctl_line("recovery skip-node local/b --yes")?;
-    let finish = format!("recovery finish --yes --nodes {}", nodes.display());
+    let finish = format!("recovery finish --yes --without-backup --nodes {}", nodes.display());
     until("the end of the recovery", PATIENCE, async || cluster.ctl_line(&finish)).await?;
     until_true("the refusal", async || {
         Ok(a.refusal("new", json!({"range": RANGE}))?.contains("node local/b has not reported"))

@@ -23,7 +23,7 @@ pub(super) const CALL: Duration = Duration::from_secs(10);
 pub(crate) const RANGE: &str = "10.20.0.0/29";
 
 /// The file `nodes` is in the cluster's folder.
-const FINISH: &str = "recovery finish --yes --nodes nodes";
+const FINISH: &str = "recovery finish --yes --without-backup --nodes nodes";
 const RECOVER: [&str; 4] = ["recover", "--from-single-survivor", "--confirm", "quorate-0"];
 
 /// A running container.

@@ -64,7 +64,7 @@ async fn a_node_needs_no_step_after_a_restore_old_volumes_or_the_loss_of_all() -
             }
         }
         until("the node to report", PATIENCE, async || {
-            cluster.ctl_line("recovery finish --yes --nodes nodes")
+            cluster.ctl_line("recovery finish --yes --without-backup --nodes nodes")
         })
         .await?;
         gets_an_address(&worker, loss).await?;

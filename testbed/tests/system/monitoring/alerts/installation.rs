@@ -42,7 +42,7 @@ impl Installation {
     /// Starts it, and records its healthy state.
     pub(crate) async fn start(replicas: usize) -> Result<Installation> {
         let _turn = TURNS.acquire().await?;
-        let config = Config { replicas, tls: true, ..Config::default() };
+        let config = Config { replicas, tls: true, expects_backups: false, ..Config::default() };
         let cluster = Cluster::start(config).await?;
         let node = cluster.node(NODE)?;
         let plugin = node.plugin(cluster.binaries().plugin(), "blue", RANGE)?;
