@@ -8,7 +8,7 @@ summary() { quoratectl --timeout 30s --output json doctor | jq -r '.checks[] | s
 step "the manual's backups on a claim"
 chart install --set controller.enabled=false --set server.stopWaitSeconds=5
 start_pod old 1
-prints 'no schedule is set, so none is overdue' summary
+prints 'nothing keeps the settings' summary
 manual_file backups.md claim.yaml
 manual backups.md backup.claimName
 wait_for_rollout

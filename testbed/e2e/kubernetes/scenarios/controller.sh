@@ -91,7 +91,7 @@ kubectl --namespace kube-system patch secret quorate-settings --type merge --pat
 k scale statefulset quorate --replicas 3
 within 180 quoratectl cluster init
 within 60 prints "$before" declared
-quoratectl recover --yes
+quoratectl recover --yes --without-backup
 says rack=b quoratectl node label kubernetes/node-1
 start_pod third 3
 prints 10.20.0.11 address_of third
