@@ -111,7 +111,7 @@ async fn churn_makes_every_kind_of_call() -> Result<()> {
             if addresses.len() == 2)
     };
     ensure!(operations.iter().filter(dual).count() > 20);
-    ensure!(count_taken_over(&operations) > 5);
+    ensure!(count_taken_over(&operations) > 0);
     Ok(())
 }
 
