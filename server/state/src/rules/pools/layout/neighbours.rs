@@ -35,8 +35,8 @@ impl Layout<'_> {
         let Some(other) = state.overlapping(spec).find(is_neighbour) else { return Ok(()) };
         let PoolSpec { key, cidr, .. } = &other.pool.spec;
         let problem = format!(
-            "would take addresses of pool {} ({cidr}): choose another network, delete that pool, or exclude {cidr} \
-             in the same change",
+            "would take addresses of pool {} ({cidr}): choose another network, or exclude {cidr} in the same change. \
+             Delete that pool only if its network is gone",
             key.name
         );
         Err(invalid("cidr", &spec.cidr, &problem))
