@@ -341,6 +341,9 @@ impl Cluster {
             self.admit_waiting().await;
             self.record_leader();
             self.retire_old_names(&mut retired).await?;
+            if at == TRIES / 2 {
+                self.skip_marked_nodes().await?;
+            }
             let nodes = [nodes.clone(), self.skip_other_clusters(with_north).await].concat();
             let must_fail = !with_north && self.awaits_north();
             let request = timed(v1::FinishRecoveryRequest { nodes }, PATIENCE);
@@ -373,6 +376,16 @@ impl Cluster {
             world::sleep(RETRY_EVERY).await;
         }
         Err(GaveUp { doing: "finish the recovery", tries: TRIES, last })
+    }
+
+    /// A machine that has returned to a snapshot with an older certificate takes itself for replaced, so its reports do not
+    /// count. Its agent advises a skip.
+    async fn skip_marked_nodes(&self) -> Result<(), GaveUp> {
+        for node in self.nodes().iter().filter(|it| !it.is_dead() && it.files().is_marked_retired())
+        {
+            self.skip(&node.name()).await?;
+        }
+        Ok(())
     }
 
     /// After old volumes, a delayed call can start a recovery when the operator has already looked. If that does not end,

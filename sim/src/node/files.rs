@@ -90,6 +90,11 @@ impl Files {
         ledger::read(&self.record_file(of)).ok()?
     }
 
+    /// Whether the agent takes this machine for retired or replaced.
+    pub(crate) fn is_marked_retired(&self) -> bool {
+        self.path("state/retired").exists()
+    }
+
     pub(super) fn has_empty_record(&self, of: &Attachment) -> bool {
         fs::metadata(self.record_file(of)).is_ok_and(|file| file.len() == 0)
     }
