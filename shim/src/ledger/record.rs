@@ -144,13 +144,20 @@ impl Record {
         planted!(PrintsOutdatedAddress => return false);
         let is_older =
             |made: v1::Stamp| (made.epoch, made.boot_ns) < (self.stamp.epoch, self.stamp.boot_ns);
-        let is_recorded = |given: &v1::Address| {
-            let given = Held::from(given);
-            self.addresses.iter().any(|held| held.address() == given.address())
-        };
         self.boot_id == boot_id
             && allocation.made.is_some_and(is_older)
-            && !allocation.addresses.iter().all(is_recorded)
+            && !self.has_all(allocation)
+    }
+
+    /// Whether the plugin has printed the allocation's addresses in this boot, so that nobody else can have got them since.
+    pub fn vouches_for(&self, allocation: &v1::Allocation, boot_id: &str) -> bool {
+        !self.is_restored && self.boot_id == boot_id && self.has_all(allocation)
+    }
+
+    fn has_all(&self, allocation: &v1::Allocation) -> bool {
+        let is_recorded =
+            |given: Held| self.addresses.iter().any(|it| it.address() == given.address());
+        allocation.addresses.iter().map(Held::from).all(is_recorded)
     }
 
     /// Whether the allocation has only some of its addresses, as after a conflict in the recovery of an early release.

@@ -245,8 +245,9 @@ impl Call {
             is_vacated: response.vacated,
             doubt: response.doubt,
         };
-        // Only the plugin's own record shows that it has printed these addresses, even if an earlier run has got them.
-        let was_alone = match earlier.as_ref().filter(|it| !it.is_restored) {
+        // That the cluster calls the ADD a repeat shows nothing: the earlier run may have failed, or the volumes may be old.
+        let printed = earlier.as_ref().filter(|it| it.vouches_for(&allocation, &session.boot_id));
+        let was_alone = match printed {
             Some(earlier) => earlier.was_alone,
             None => match self.find_others(session, &allocation, known, summary).await {
                 Ok(Others::Devices(answers)) => {
