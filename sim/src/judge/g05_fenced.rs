@@ -35,8 +35,10 @@ fn reappeared(history: &RunHistory, change: &OwnerChange) -> Option<Finding> {
     });
     let newest = newest.max()?;
     // An abort ends only what its own ADD allocated. A report brings back the address of another ADD: for a container that
-    // survived the loss of all disks or that an operator has released, and for a claim whose pod has ended.
+    // survived the loss of all disks or a rename of its node, or that an operator has released, and for a claim whose pod has
+    // ended.
     let is_reported = history.survivors.contains_key(owner)
+        || history.under_earlier_name(owner).is_some()
         || history.released_by_operator.contains(owner)
         || history.of_claims.get(owner).is_some_and(|had| had.contains(&change.address));
     let counts = |end: &CommittedEnd| !end.aborts || !is_reported;

@@ -1,6 +1,9 @@
 //! G12: a pod whose identity returns gets the addresses that it released last, and a virtual machine keeps its
 //! addresses when it migrates in a network with `liveMigration`.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use super::Finding;
 use super::cool_down::{FASTEST, FORCED_MS};
 use super::history::{Observation, RunHistory, Shows, name};
@@ -15,13 +18,17 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     if !history.asks_to_share(attachment) || may_move {
         return Vec::new();
     }
-    // After a loss, a gone pod of the backup may own the source's address too. The target only keeps it then.
+    // A backup or a report may have brought back another owner of the source's address. The target only keeps it then.
+    let may_be_disputed = |source, has: &BTreeSet<IpAddr>| {
+        let had_it = |pod| history.addresses_given_to(pod).iter().any(|it| has.contains(it));
+        history.may_return(source) || history.released_by_operator.iter().any(had_it)
+    };
     let only_keeps = |has| history.kept.get(attachment).is_some_and(|kept| kept.is_superset(has));
     let others = history
         .up
         .iter()
         .filter(|(other, (_, has))| history.may_share(attachment, other) && has != addresses)
-        .filter(|(other, (_, has))| !(history.may_return(other) && only_keeps(has)));
+        .filter(|(other, (_, has))| !(may_be_disputed(*other, has) && only_keeps(has)));
     others
         .map(|(other, (_, has))| Finding {
             guarantee: "G12",
