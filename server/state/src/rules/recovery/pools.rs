@@ -163,7 +163,10 @@ impl Apply<'_> {
         if self.state.pool(key).is_some_and(|it| it.spec.cidr.contains(cidr)) {
             return;
         }
-        let name = old.stands_for.as_deref().unwrap_or(&placement.group);
+        // A move lists its old pods by the pool's name. Without the pool, its group or parent is the nearest name.
+        let has_moved = self.state.has_version_5() && self.state.pool(key).is_some();
+        let own = if has_moved { &key.name } else { &placement.group };
+        let name = old.stands_for.as_deref().unwrap_or(own);
         // After a move back, addresses in the new network have this name too, and keep it.
         let is_affected =
             |held: &&mut Assigned| held.pool == *key && cidr.contains(&held.address.addr());

@@ -31,7 +31,7 @@
 //! - `version N`: raise the cluster's version.
 //! - `advance 31s`: let time pass. `restart`: load the state from its records. `new`: start with an
 //!   empty state; with `version=N`, of that cluster version.
-//! - `range CIDR …`, `pools`, `lost-pools`, `ranges`, `owners`, `address A …`, `node N`, `nodes`, `unreported`, `fences`: queries.
+//! - `range CIDR …`, `pools`, `lost-pools`, `stand-ins`, `ranges`, `owners`, `address A …`, `node N`, `nodes`, `unreported`, `fences`: queries.
 //!   `revision` is that of the last command.
 //! - `shortage …`: like `allocate`, but prints the advice in the error of a full pool. Only the node
 //!   `dead` is known to be silent.
@@ -154,6 +154,7 @@ impl Runner {
             "nodes" => Ok(show::nodes(&self.state)),
             "range" => range(words),
             "pools" => Ok(show::pools(&self.state)),
+            "stand-ins" => Ok(show::stand_ins(&self.state)),
             "lost-pools" => Ok(format!("lost: [{}]", show::join(self.state.lost_pools()))),
             "ranges" => Ok(show::ranges(&self.state)),
             "owners" => Ok(show::owners(&self.state, &words.text_or("space", "default"))),

@@ -183,6 +183,13 @@ pub(super) fn pools(state: &State) -> String {
     lines(pools.collect(), "no pools")
 }
 
+pub(super) fn stand_ins(state: &State) -> String {
+    let all = state.pools(None, None);
+    let all =
+        all.filter_map(|it| Some(format!("{} for {:?}", it.spec.key, it.stands_for.as_ref()?)));
+    lines(all.collect(), "no stand-ins")
+}
+
 pub(super) fn ranges(state: &State) -> String {
     let ranges =
         state.pools(None, None).flat_map(|pool| state.ranges(&pool.spec.key)).map(|range| {
