@@ -7,7 +7,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help setup run console test build plugin verify fix bench bench-fleet bench-million bench-enrol bench-shim burst e2e validate-deploy check-all
 .PHONY: book manual
-.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes e2e-vlans takeover test-long instructions
+.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes e2e-vlans takeover test-long instructions fuzz
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
 ENV := . scripts/env.sh;
@@ -55,6 +55,9 @@ test: ## Run the tests, including those with real binaries
 test-long: ## Run all tests, also the long ones, and try many random cases (CASES=4000)
 	@scripts/setup.sh browser
 	@LONG=1 PROPTEST_CASES=$(or $(CASES),4000) $(MAKE) --no-print-directory test
+
+fuzz: setup ## Feed arbitrary bytes to the parsers, for three minutes each (ARGS="backup ledger" TIME=600)
+	@scripts/fuzz.sh $(ARGS)
 
 verify: ## Check format, lints, documents, licences and security advisories (NO_ADVISORIES=1 does not download these)
 	@scripts/setup.sh verify

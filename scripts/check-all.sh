@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.." || exit
 
 # `package` makes the release build and the static plugin, and the two after it test what it has made.
 [ $# -gt 0 ] || set -- verify test-long validate-deploy test-upgrade takeover e2e e2e-vlans jepsen jepsen-planted \
-  sim sim-planted instructions package package-test release-test test-arm64
+  sim sim-planted fuzz instructions package package-test release-test test-arm64
 
 status=0 results=()
 for target; do

@@ -83,7 +83,7 @@ fn checksum(bytes: &[u8]) -> u16 {
 
 /// A frame that shows that its sender uses an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct AddressInUse {
+pub struct AddressInUse {
     pub(super) address: IpAddr,
     pub(super) sender: Mac,
     pub(super) destination: Mac,
@@ -91,7 +91,7 @@ pub(super) struct AddressInUse {
 
 /// Reads a frame from the wire. `None` for all but ARP packets with a sender address and neighbour advertisements: the probe
 /// of another host does not show that it uses the address.
-pub(super) fn read(mut frame: &[u8]) -> Option<AddressInUse> {
+pub fn read(mut frame: &[u8]) -> Option<AddressInUse> {
     let frame = &mut frame;
     let (destination, sender) = (Mac(take(frame)?), Mac(take(frame)?));
     let address = match take(frame)? {

@@ -8,7 +8,7 @@
 //! - `frames`: what is sent and read; `link`: the calls of the kernel.
 
 mod decoys;
-mod frames;
+pub mod frames;
 mod link;
 mod wire;
 

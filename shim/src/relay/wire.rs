@@ -98,11 +98,14 @@ struct Refusal {
 }
 
 /// What an [`Answer`] means for the plugin.
-pub(super) enum Outcome<A> {
+pub enum Outcome<A> {
     /// The cluster has decided.
     Decided(Result<A, CallError>),
     /// The plugin has to ask the replicas.
-    Failed { may_have_effect: bool },
+    Failed {
+        /// The agent's attempt may have reached the cluster.
+        may_have_effect: bool,
+    },
 }
 
 impl Answer {
@@ -131,7 +134,8 @@ impl Answer {
         self.response.is_some() || self.refusal.is_some()
     }
 
-    pub(super) fn outcome<A: Message + Default>(self) -> Outcome<A> {
+    /// What it means for a call whose response is an `A`.
+    pub fn outcome<A: Message + Default>(self) -> Outcome<A> {
         if let Some(Ok(response)) = self.response.map(|bytes| A::decode(&bytes[..])) {
             return Outcome::Decided(Ok(response));
         }

@@ -2,6 +2,7 @@
 //!
 //! The comments of the fields are the descriptions in the CRDs, which `kubectl explain` shows.
 
+pub mod file;
 mod placement;
 mod selector;
 mod values;

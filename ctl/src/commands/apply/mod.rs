@@ -1,16 +1,13 @@
 //! `quoratectl apply`
 
 mod diff;
-mod document;
-mod file;
-mod form;
-mod table;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use quorate_ctl_core::declared::file;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};

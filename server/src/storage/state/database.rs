@@ -239,7 +239,11 @@ fn read(stored: Pairs<'_>, parts: &SyncSender<Vec<Pair>>) -> Result<(), Database
     }
 }
 
-fn build(records: impl Iterator<Item = Pair>) -> Result<quorate_state::State, LoadError> {
+/// The state of these records.
+///
+/// # Errors
+/// If one cannot be decoded, or if they contradict each other.
+pub fn build(records: impl Iterator<Item = Pair>) -> Result<quorate_state::State, LoadError> {
     let mut loading = Loading::default();
     for (key, value) in records {
         // Nearly all records are allocations, which contain all parts of their key. Not decoding the key halves the time.

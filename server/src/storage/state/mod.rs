@@ -47,7 +47,7 @@ mod restore;
 mod settings;
 mod snapshot;
 
-pub use database::LoadError;
+pub use database::{LoadError, build};
 pub use export::{Export, head_of};
 pub use memory::Mark;
 pub use receive::{Incoming, ReceiveError};

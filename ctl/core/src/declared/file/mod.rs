@@ -1,18 +1,21 @@
 //! Reads a file of pools and reservations.
 
+mod document;
+mod form;
+mod table;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_ctl_core::declared::explained;
-use quorate_ctl_core::error::{PartError, Result};
-use quorate_ctl_core::output::print_note;
 use quorate_proto::v1;
 use quorate_text::file::{self, Limited};
 use quorate_text::yaml;
 
-use super::document::{Declared, Excess};
-use super::form;
-use super::table::{self, Table};
+use self::document::{Declared, Excess};
+use self::table::Table;
+use crate::declared::explained;
+use crate::error::{PartError, Result};
+use crate::output::print_note;
 
 /// Largest file in MiB.
 const MAX_MIB: u64 = 16;
@@ -47,7 +50,10 @@ enum Problem {
 }
 
 /// The objects of all files. `-` is standard input.
-pub(super) fn read(paths: &[PathBuf]) -> Result<v1::ApplyPoolsRequest> {
+///
+/// # Errors
+/// If a file cannot be read or has a mistake, or if the objects do not fit into one request.
+pub fn read(paths: &[PathBuf]) -> Result<v1::ApplyPoolsRequest> {
     let mut all = Declared::default();
     for path in paths {
         let added = read_one(path).and_then(|declared| Ok(all.append(declared)?));

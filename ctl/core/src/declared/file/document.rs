@@ -3,12 +3,13 @@
 use std::fmt;
 
 use prost::Message as _;
-use quorate_ctl_core::declared::{PoolEntry, ReservationEntry, Version};
 use quorate_proto::limits::{MAX_DECLARED_POOLS, MAX_DECLARED_RESERVATIONS};
 use quorate_proto::v1;
 use serde::de::value::{MapAccessDeserializer, StringDeserializer};
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+
+use crate::declared::{PoolEntry, ReservationEntry, Version};
 
 /// Most bytes of all values in MiB: a replica takes no larger request.
 const MAX_VALUES_MIB: usize = 4;

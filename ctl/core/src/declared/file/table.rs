@@ -4,9 +4,6 @@ use std::cmp::Reverse;
 use std::io::Read;
 
 use csv::{Reader, ReaderBuilder, StringRecord, Trim};
-use quorate_ctl_core::declared;
-use quorate_ctl_core::output::restored;
-use quorate_ctl_core::parse::{self, ParseError};
 use quorate_netconf::config::spelling;
 use quorate_proto::limits::MAX_TEXT_BYTES;
 use quorate_proto::v1;
@@ -14,6 +11,9 @@ use quorate_text::words::{excerpt, some_of};
 
 use super::document::{Declared, Excess};
 use super::form;
+use crate::declared;
+use crate::output::restored;
+use crate::parse::{self, ParseError};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The row with the names of the columns must be among so many lines.
