@@ -17,6 +17,8 @@ pub struct Credential {
     pub key: Option<Fingerprint>,
     /// Set if the replicas have signed it. The handshake has then not checked its dates.
     pub enrolled: Option<Enrolled>,
+    /// When it begins, if it is of a person or a tool. Unknown for a forwarded call.
+    pub valid_from: Option<Moment>,
 }
 
 impl Credential {
@@ -31,7 +33,7 @@ impl Credential {
 
 impl From<Identity> for Credential {
     fn from(identity: Identity) -> Credential {
-        Credential { identity, key: None, enrolled: None }
+        Credential { identity, key: None, enrolled: None, valid_from: None }
     }
 }
 
@@ -105,6 +107,9 @@ impl fmt::Display for Enrolled {
         write!(f, "{}{serial}:{issued}:{expires}:{machine}:{authority}", Enrolled::PREFIX)
     }
 }
+
+/// In place of a [`Subject`]: the certificates of people and tools that wait after a recovery.
+pub const UNCONFIRMED: &str = "unconfirmed";
 
 /// What can be revoked.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -41,7 +41,7 @@ mod shown;
 mod verify;
 
 pub use client::{Client, Expect};
-pub use credential::{Credential, Enrolled, Fingerprint, Subject, SubjectError};
+pub use credential::{Credential, Enrolled, Fingerprint, Subject, SubjectError, UNCONFIRMED};
 pub use error::Error;
 pub use handshake::HandshakeError;
 pub use identity::{Identity, IdentityError, Role};

@@ -82,7 +82,20 @@ pub(crate) fn identity(
 pub(crate) fn credential(leaf: &CertificateDer<'_>) -> Result<Credential, Problem> {
     let certificate = EndEntityCert::try_from(leaf).map_err(Problem::Malformed)?;
     let key = Some(Fingerprint::of(&certificate.subject_public_key_info()));
-    Ok(Credential { identity: named(&certificate)?, key, enrolled: enrolled(leaf) })
+    let identity = named(&certificate)?;
+    let is_personal = matches!(identity.role(), Role::Admin | Role::Viewer | Role::Backup);
+    let valid_from = is_personal.then(|| begins(&certificate));
+    Ok(Credential { identity, key, enrolled: enrolled(leaf), valid_from })
+}
+
+/// The first second at which a certificate is valid, found in the same way as in [`expires`].
+fn begins(certificate: &EndEntityCert<'_>) -> Moment {
+    let algorithms = PROVIDER.signature_verification_algorithms.all;
+    let (early, usage) = (Moment::from_unix(0), KeyUsage::client_auth());
+    match certificate.verify_for_usage(algorithms, &[], &[], early.time(), usage, None, None) {
+        Err(webpki::Error::CertNotValidYet { not_before, .. }) => Moment::of(not_before),
+        _ => early,
+    }
 }
 
 /// Set if the certificate claims that the replicas have signed it.

@@ -55,6 +55,8 @@ pub(super) async fn finish(
         fault.send(Duration::from_millis(5)).unwrap_or_default();
     }
     task.begin(Act::Operate { job: Job::FinishRecovery, target: String::new() });
-    let answer = client.finish_recovery(v1::FinishRecoveryRequest { nodes }, CALL).await;
+    let answer = client
+        .finish_recovery(v1::FinishRecoveryRequest { nodes, ..Default::default() }, CALL)
+        .await;
     task.end(answer.as_ref().map(|_| Answer::Done));
 }

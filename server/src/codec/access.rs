@@ -7,7 +7,7 @@ use quorate_state::access::{
     Revocation, TokenIssuer,
 };
 use quorate_state::types::{ClusterTime, NodeKey};
-use quorate_tls::{Identity, Role, Subject};
+use quorate_tls::{Identity, Role, Subject, UNCONFIRMED};
 
 use super::parse::{self, Malformed, required};
 use super::view;
@@ -73,7 +73,10 @@ pub(super) fn invite(message: &storage::Invite) -> Result<AccessCommand, Malform
 
 pub(super) fn revoke(message: &storage::Revoke) -> Result<AccessCommand, Malformed> {
     let request = required("request", &message.request)?;
-    let subject = subject(&request.subject)?.to_string();
+    let subject = match request.subject.as_str() {
+        UNCONFIRMED => UNCONFIRMED.to_owned(),
+        other => subject(other)?.to_string(),
+    };
     let note = limited("note", &request.note, MAX_NOTE_BYTES)?;
     Ok(if request.undo {
         AccessCommand::Unrevoke(subject)

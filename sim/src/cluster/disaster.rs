@@ -346,7 +346,8 @@ impl Cluster {
             }
             let nodes = [nodes.clone(), self.skip_other_clusters(with_north).await].concat();
             let must_fail = !with_north && self.awaits_north();
-            let request = timed(v1::FinishRecoveryRequest { nodes }, PATIENCE);
+            let request =
+                timed(v1::FinishRecoveryRequest { nodes, ..Default::default() }, PATIENCE);
             let mut admin = self.admin(at % self.size());
             let mut finished = pin!(admin.finish_recovery(request));
             let answer = if loses_leader && self.all_have_reported(began) {

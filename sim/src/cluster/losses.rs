@@ -185,7 +185,10 @@ impl Cluster {
             .await
             .ok()?;
         admin
-            .finish_recovery(timed(v1::FinishRecoveryRequest { nodes: vec![node] }, PATIENCE))
+            .finish_recovery(timed(
+                v1::FinishRecoveryRequest { nodes: vec![node], ..Default::default() },
+                PATIENCE,
+            ))
             .await
             .ok()
             .map(drop)

@@ -323,7 +323,7 @@ async fn recover(cluster: &Cluster, nodes: &Nodes) -> Result<()> {
     let nodes = nodes.all.iter().map(|node| requests::node(&node.name)).collect();
     Ok(cluster
         .client()
-        .finish_recovery(v1::FinishRecoveryRequest { nodes }, PATIENCE)
+        .finish_recovery(v1::FinishRecoveryRequest { nodes, ..Default::default() }, PATIENCE)
         .await
         .map(drop)?)
 }

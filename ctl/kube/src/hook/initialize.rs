@@ -93,8 +93,10 @@ async fn finish_if_empty(
     if let Some(silent) = nodes.iter().find(|node| !reported.contains(node)) {
         return Err(HookError::NodeSilent(format!("{cluster}/{}", silent.name)).into());
     }
-    let answer =
-        session.client.finish_recovery(v1::FinishRecoveryRequest { nodes }, session.budget());
+    let answer = session.client.finish_recovery(
+        v1::FinishRecoveryRequest { nodes, ..Default::default() },
+        session.budget(),
+    );
     answer.await.map_err(Error::call("the recovery was not finished"))?;
     Ok(true)
 }

@@ -1,5 +1,6 @@
 //! `quoratectl certs …`
 
+pub(super) mod confirm;
 mod files;
 mod init;
 mod issue;
@@ -24,5 +25,6 @@ verbs! {
         Secrets(secrets::Secrets),
         Revoke(revoke::Revoke),
         Revoked(revoked::Revoked),
+        Confirm(confirm::Confirm),
     }
 }

@@ -26,7 +26,7 @@ Every replica refuses them within seconds, and closes their connections. No addr
   cluster/NAME       the jobs, controller and enrolled nodes of that cluster
   --file FILE        only the key of that certificate
 
-A restore loses the revocations that were made after its backup. The replicas' setting --refuse, or tls.refuse in the \
+A restore loses the revocations that were made after its backup: see certs confirm. The replicas' setting --refuse, or tls.refuse in the \
 chart, takes the same subjects and outlasts that.";
 
 /// Refuse the certificates of a node, a person or a tool

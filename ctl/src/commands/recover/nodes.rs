@@ -159,12 +159,11 @@ async fn end(
         (Nodes::read(session, knowledge).await?, Losses::read(session).await?);
     after.listed.retain(|node| !dead.contains(node));
     let reports = after.reports();
-    let answer = session
-        .client
-        .finish_recovery(v1::FinishRecoveryRequest { nodes: reports.all() }, session.budget())
-        .await;
-    answer.map_err(Error::call("the recovery was not finished"))?;
-    Ok(Outcome::recovered(losses, &dead, &reports.skipped))
+    let settings_may_be_old = !knowledge.has_current_settings;
+    let request = v1::FinishRecoveryRequest { nodes: reports.all(), settings_may_be_old };
+    let answer = session.client.finish_recovery(request, session.budget()).await;
+    let finished = answer.map_err(Error::call("the recovery was not finished"))?;
+    Ok(Outcome::recovered(&finished, losses, &dead, &reports.skipped))
 }
 
 /// If a controller has published what the node's pods show, these addresses are kept back.

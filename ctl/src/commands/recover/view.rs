@@ -11,6 +11,8 @@ use quorate_text::view::{Style, View};
 use quorate_text::words::{escape, some_of};
 use serde::Serialize;
 
+use crate::commands::certs::confirm::TO_CONFIRM;
+
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Done {
@@ -105,6 +107,8 @@ pub(super) struct Outcome {
     losses: Losses,
     retired: Vec<String>,
     skipped: Vec<String>,
+    /// Those of other people and tools are refused until `certs confirm`.
+    certificates_wait: bool,
 }
 
 impl Outcome {
@@ -116,17 +120,24 @@ impl Outcome {
         Outcome { done: Done::DryRun, ..Outcome::default() }
     }
 
-    pub(super) fn recovered(losses: Losses, retired: &[v1::Node], skipped: &[v1::Node]) -> Outcome {
+    pub(super) fn recovered(
+        finished: &v1::FinishRecoveryResponse,
+        losses: Losses,
+        retired: &[v1::Node],
+        skipped: &[v1::Node],
+    ) -> Outcome {
         Outcome {
             done: Done::Recovered,
             losses,
             retired: retired.iter().map(node_name).collect(),
             skipped: skipped.iter().map(node_name).collect(),
+            certificates_wait: finished.certificates_wait,
         }
     }
 
     fn left_to_do(&self) -> Vec<String> {
         let mut all = self.losses.to_do();
+        all.extend(self.certificates_wait.then(|| TO_CONFIRM.to_owned()));
         if !self.skipped.is_empty() {
             all.push(format!(
                 "Start the agents of these nodes, or run `quoratectl node retire` for those that are dead. Until then pods \

@@ -17,6 +17,7 @@ use quorate_proto::v1;
 use quorate_text::file::{self, Limited};
 
 use super::status::read;
+use crate::commands::certs::confirm::TO_CONFIRM;
 use crate::filter::note_unknown_cluster;
 use crate::verb::Verb;
 
@@ -79,9 +80,11 @@ impl Verb for Finish {
                                  list, or has reported.";
             confirm::ask(statement, "finish").await?;
         }
-        let request = v1::FinishRecoveryRequest { nodes };
+        let request = v1::FinishRecoveryRequest { nodes, settings_may_be_old: true };
         let answer = session.client.finish_recovery(request, session.budget()).await;
-        answer.map_err(Error::call("the recovery was not finished"))?;
+        if answer.map_err(Error::call("the recovery was not finished"))?.certificates_wait {
+            print_note(&format!("note: {TO_CONFIRM}"));
+        }
         output::write(
             session.output,
             &Message("the recovery is finished: the cluster assigns new addresses".to_owned()),

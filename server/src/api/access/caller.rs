@@ -79,5 +79,6 @@ pub(super) fn from_headers(headers: &HeaderMap) -> Option<Credential> {
         identity: optional(headers, CALLER, |uri| uri.parse().ok())??,
         key: optional(headers, CALLER_KEY, Fingerprint::parse)?,
         enrolled: optional(headers, CALLER_ENROLLED, Enrolled::parse)?,
+        valid_from: None,
     })
 }

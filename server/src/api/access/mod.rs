@@ -32,6 +32,7 @@ mod denied;
 pub mod guard;
 pub mod rpc;
 pub mod scope;
+pub(super) mod unconfirmed;
 pub mod validity;
 
 use caller::actor_of;

@@ -13,6 +13,7 @@ use quorate_state::types::{NodeKey, Revision};
 use quorate_tls::{Credential, Moment, Role, Server, Shown};
 use tokio::sync::watch;
 
+use super::unconfirmed;
 use crate::raft::replica::Replica;
 
 /// How soon open connections notice a revocation, or that a CA is no longer trusted.
@@ -31,6 +32,12 @@ pub enum Invalid {
         "the replicas' setting --refuse has {0}: use another certificate, enrol the node if it has the shared one, or change that setting"
     )]
     Refused(String),
+    /// A recovery may have lost its revocation.
+    #[error(
+        "a recovery may have lost revocations, so this certificate waits. Ask the admin who has finished the recovery to run \
+         `quoratectl certs confirm`"
+    )]
+    Unconfirmed,
     /// The node has a newer one.
     #[error("{}", AccessRefusal::Replaced(.0.clone()))]
     Replaced(NodeKey),
@@ -55,7 +62,7 @@ impl Invalid {
     /// The value of an error's metadata `certificate`.
     pub(super) fn word(&self) -> &'static str {
         match self {
-            Invalid::Revoked(_) | Invalid::Refused(_) => "revoked",
+            Invalid::Revoked(_) | Invalid::Refused(_) | Invalid::Unconfirmed => "revoked",
             Invalid::Replaced(_) => "replaced",
             Invalid::Expired => "expired",
         }
@@ -145,7 +152,7 @@ impl Validity {
                     return Err(Invalid::Revoked(subject));
                 }
             }
-            Ok(())
+            if unconfirmed::waits(state, credential) { Err(Invalid::Unconfirmed) } else { Ok(()) }
         })
     }
 

@@ -3,8 +3,9 @@
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::storage::v1::{Invite, RegisterCluster, Revoke};
 use quorate_proto::v1;
+use quorate_state::State;
 use quorate_state::access::INVITATION_MS;
-use quorate_tls::Role;
+use quorate_tls::{Role, UNCONFIRMED};
 
 use crate::api::edge::{Call, Edge};
 use crate::api::enrolment::signer;
@@ -36,22 +37,36 @@ impl Handler for v1::RevokeRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let subject = access::subject(&self.subject)?;
-        let refuse = |problem| Err(Malformed::new("subject", &self.subject, problem).into());
-        if !self.undo
-            && call.caller.is_some_and(|caller| caller.subjects().any(|own| own == subject))
-        {
-            return refuse(
-                "is the certificate of this call, and you would lock yourself out: use another admin certificate",
-            );
-        }
-        if self.undo && edge.access.refused().contains(&subject.to_string()) {
-            return refuse("is in the replicas' setting --refuse: remove it there first");
+        let confirms = self.undo
+            && self.subject == UNCONFIRMED
+            && edge.replica.machine.read(State::has_version_5);
+        if !confirms {
+            check_subject(&self, edge, call)?;
         }
         let revoke = Revoke { request: Some(self), serial: RT::wall_ms() };
         let (header, _revoked) = edge.write(Command::Revoke(revoke), call).await?;
         Ok(v1::RevokeResponse { header })
     }
+}
+
+fn check_subject<RT: Runtime>(
+    request: &v1::RevokeRequest,
+    edge: &Edge<RT>,
+    call: Call<'_, RT>,
+) -> Result<(), Malformed> {
+    let subject = access::subject(&request.subject)?;
+    let refuse = |problem| Err(Malformed::new("subject", &request.subject, problem));
+    if !request.undo
+        && call.caller.is_some_and(|caller| caller.subjects().any(|own| own == subject))
+    {
+        return refuse(
+            "is the certificate of this call, and you would lock yourself out: use another admin certificate",
+        );
+    }
+    if request.undo && edge.access.refused().contains(&subject.to_string()) {
+        return refuse("is in the replicas' setting --refuse: remove it there first");
+    }
+    Ok(())
 }
 
 impl Handler for v1::ListRevocationsRequest {

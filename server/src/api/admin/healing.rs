@@ -74,7 +74,10 @@ impl Handler for v1::FinishHealingRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         // If another recovery begins after this check, the state refuses: the nodes have not reported to that one.
         check_is_in_recovery(edge, &self.incarnation)?;
-        let command = Command::FinishRecovery(v1::FinishRecoveryRequest { nodes: self.nodes });
+        let command = Command::FinishRecovery(v1::FinishRecoveryRequest {
+            nodes: self.nodes,
+            ..Default::default()
+        });
         let (header, _recovered) = edge.write(command, call).await?;
         edge.healed_wall_ms.store(RT::wall_ms(), Ordering::Relaxed);
         Ok(v1::FinishHealingResponse { header })

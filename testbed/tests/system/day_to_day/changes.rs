@@ -260,7 +260,10 @@ async fn a_backup_has_the_log_and_the_hourly_counts() -> Result<()> {
             )
             .await?;
         client
-            .finish_recovery(v1::FinishRecoveryRequest { nodes: nodes.clone() }, PATIENCE)
+            .finish_recovery(
+                v1::FinishRecoveryRequest { nodes: nodes.clone(), ..Default::default() },
+                PATIENCE,
+            )
             .await?;
     }
     cluster.ctl(&["address", "show", "10.1.0.1", "--at", "now"]).map(drop)
@@ -275,7 +278,8 @@ async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart() -> Resu
     let file = cluster.backup()?;
     cluster.restore_backup(&file)?;
     let node = attachment("n1", "net", "a").node;
-    let finish = v1::FinishRecoveryRequest { nodes: node.iter().cloned().collect() };
+    let finish =
+        v1::FinishRecoveryRequest { nodes: node.iter().cloned().collect(), ..Default::default() };
     cluster.client().excuse_node(v1::ExcuseNodeRequest { node, force: false }, PATIENCE).await?;
     cluster.client().finish_recovery(finish, PATIENCE).await?;
     cluster.restart_gracefully(0).await?;

@@ -5,7 +5,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1;
 use quorate_testbed::applicant::Applicant;
+use quorate_testbed::certificates::{Files, Leaf};
 use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::wait;
 
 use super::connect;
 use super::support::{refused, register, start};
@@ -79,6 +81,53 @@ async fn a_revoked_node_stays_out_although_it_has_a_token() -> Result<()> {
     let listed = cluster.ctl_line("certs revoked -o name")?;
     ensure!(listed.lines().eq(["viewer/anna", "node/east/a"]), "{listed}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_restore_other_people_and_tools_wait_until_the_admin_confirms_them() -> Result<()> {
+    let mut cluster = start(1, 3_600).await?;
+    let node = Applicant::new(&cluster, "east", "a")?;
+    let enrolled = node.enrol(&cluster.ctl_line("node invite east/a")?).await?;
+    let (backup, endpoints) = (cluster.backup()?, cluster.endpoints());
+    let files = |holder| cluster.files(&format!("quorate://{holder}"));
+    let (alice, next) = (files("admin/alice")?, files("admin/next")?);
+    let (anna, job) = (files("viewer/anna")?, files("backup/nightly")?);
+    let call = async |files: &Files| {
+        let client = connect(endpoints.clone(), files)?;
+        anyhow::Ok(client.backup_settings(Default::default(), PATIENCE).await.map(drop)?)
+    };
+    let read = async |files: &Files| {
+        anyhow::Ok(
+            connect(endpoints.clone(), files)?.list_pools(Default::default(), PATIENCE).await?,
+        )
+    };
+    cluster.ctl_line("certs revoke admin/alice")?;
+    cluster.restore_backup(&backup)?;
+    cluster.ready().await?;
+    std::fs::write(cluster.folder().join("nodes"), "east/a")?;
+    cluster.ctl_line("recovery skip-node east/a --yes")?;
+    let finish = ["recovery", "finish", "--yes", "--nodes", "nodes"];
+    let said = String::from_utf8(cluster.ctl_command().args(finish).output()?.stderr)?;
+    ensure!(said.contains("run `quoratectl certs confirm`"), "{said}");
+
+    cluster.kill(0)?;
+    cluster.restart(0)?;
+    cluster.ready().await?;
+    refused(read(&alice).await, "this certificate waits")?;
+    refused(read(&anna).await, "this certificate waits")?;
+    refused(call(&job).await, "this certificate waits")?;
+    node.ping(&enrolled).await?;
+    // An admin who has lost the key must not be locked out for good.
+    let later = Leaf { uris: &["quorate://admin/next"], valid: (1, 3_600), ..Leaf::default() };
+    next.replace(&cluster.authority()?.sign(&later))?;
+    wait::until("a newer certificate works", PATIENCE, async || read(&next).await).await?;
+
+    cluster.ctl_line("certs revoke admin/alice")?;
+    cluster.ctl_line("certs confirm")?;
+    cluster.ctl_line("certs confirm")?;
+    read(&anna).await?;
+    call(&job).await?;
+    refused(read(&alice).await, "is revoked")
 }
 
 #[tokio::test(flavor = "multi_thread")]
