@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::OptionFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_testbed::cluster::Cluster;
 use quorate_testbed::latency::{Summary, ms, summary};
@@ -162,7 +163,11 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         report.levels.iter().find(|level| level.taken == 100).and_then(|level| level.p50_ratio);
     let name = "an ADD with 100 taken, p50 as a multiple of host-local's";
     report.goals.extend(ratio.map(|ratio| Goal::new(name, ratio, Limit::AtMost(0.65))));
-    report.macvlan = macvlan::measure(&cluster, node, plan.calls)?;
+    let other = OptionFuture::from(before.as_ref().map(|it| it.cluster(!plan.insecure)))
+        .await
+        .transpose()?;
+    report.macvlan = Box::pin(macvlan::measure(&cluster, node, other.as_ref(), plan.calls)).await?;
+    drop(other);
     report.goals.extend(report.macvlan.iter().flat_map(Macvlan::goals));
     report.cpu_ms = cpu_of(plan.calls, ours)?;
     if let Some(fresh) = HostLocal::find(node.folder())? {
