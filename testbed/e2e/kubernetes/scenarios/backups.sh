@@ -70,5 +70,7 @@ start_pod new 3
 check_addresses old late new
 
 step "the restored cluster deletes no backup of the lost one"
+says unconfirmed quoratectl certs revoked
+quoratectl certs confirm
 back_up four
 prints 3 ask '.backups | length' backup list s3://backups/quorate
