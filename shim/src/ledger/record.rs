@@ -149,7 +149,7 @@ impl Record {
             && !self.has_all(allocation)
     }
 
-    /// Whether the plugin has printed the allocation's addresses in this boot, so that nobody else can have got them since.
+    /// Whether the plugin has printed the allocation's addresses in this boot. No other pod can have them then.
     pub fn vouches_for(&self, allocation: &v1::Allocation, boot_id: &str) -> bool {
         !self.is_restored && self.boot_id == boot_id && self.has_all(allocation)
     }
