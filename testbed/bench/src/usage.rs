@@ -1,28 +1,28 @@
-//! What a process has used, from proc(5).
+//! What a process has used.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
 
 /// The unit of times in /proc, on all supported architectures.
 const TICK: Duration = Duration::from_millis(10);
 
 /// The processor time of a process so far.
 pub(crate) fn processor_time(pid: u32) -> Result<Duration> {
-    user_and_system_time(pid, 14)
-}
-
-/// The processor time of all child processes that have exited.
-pub(crate) fn time_of_children() -> Result<Duration> {
-    user_and_system_time(std::process::id(), 16)
-}
-
-/// The sum of that field of `stat` and the next one.
-fn user_and_system_time(pid: u32, field: usize) -> Result<Duration> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let (_name, fields) = stat.rsplit_once(") ").context("the process has no name")?;
-    // Fields are numbered from 1, and the first two were removed.
-    fields.split(' ').skip(field - 3).take(2).map(|ticks| Ok(TICK * ticks.parse()?)).sum()
+    // The fields 14 and 15. They are numbered from 1, and the first two were removed.
+    fields.split(' ').skip(11).take(2).map(|ticks| Ok(TICK * ticks.parse()?)).sum()
+}
+
+/// The processor time of all child processes that have exited. The ticks of /proc are longer than a call of the plugin.
+pub(crate) fn time_of_children() -> Result<Duration> {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
+    Ok(Duration::from_micros(
+        (usage.user_time() + usage.system_time()).num_microseconds().try_into()?,
+    ))
 }
 
 /// A field of the status of a process, in MB.
