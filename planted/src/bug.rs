@@ -55,6 +55,8 @@ pub enum Bug {
     IgnoresGoneLaunchers,
     /// The cluster answers a node that has seen a later time, and begins no recovery.
     IgnoresLaterTime,
+    /// Old volumes give the controller their settings, once they have passed the revision and the time of its copy.
+    TrustsSettingsOfOldVolumes,
     /// A node is retired without `--force` although it has just reported running pods.
     FreesUnderRunningPods,
     /// The old name of a living machine is retired without `--force`, although only that name has one of its claims.

@@ -28,6 +28,7 @@ pub fn basis_of(head: &BackupHead) -> Basis {
             term: head.term,
             clock_ns: head.clock_ns,
             is_settings_backup: head.settings.is_some(),
+            settings_kept: head.settings_kept,
         });
         match head.settings {
             Some(_) => {
@@ -49,7 +50,9 @@ pub fn is_behind(head: &BackupHead, earlier: &BackupHead) -> bool {
     if head.incarnation != earlier.incarnation {
         return serial(&head.incarnation) < serial(&earlier.incarnation);
     }
-    place(head.revision) < place(earlier.revision) || head.clock_ns < earlier.clock_ns
+    place(head.revision) < place(earlier.revision)
+        || head.clock_ns < earlier.clock_ns
+        || place(head.settings_kept) < place(earlier.settings_kept)
 }
 
 /// A revision as a value that can be compared.
@@ -84,6 +87,11 @@ fn is_later(one: &Option<Point>, other: &Option<Point>) -> bool {
     // A replaced leader can have a longer log than the replicas that went on without it.
     let by_term =
         if one.term > 0 && other.term > 0 { one.term.cmp(&other.term) } else { Ordering::Equal };
+    // Not the other way round: a replaced leader can have a later one that was never committed.
+    let is_kept_later = |copy: &Point, other: &Point| {
+        copy.is_settings_backup && place(copy.settings_kept) > place(other.settings_kept)
+    };
+    let by_kept = is_kept_later(one, other).cmp(&is_kept_later(other, one));
     let by_revision = place(one.revision).cmp(&place(other.revision));
     // Within one history, revision and time rise together. Otherwise old disks have run on for a moment, or a replaced leader
     // has. A settings backup is then from the history that the operator knows.
@@ -95,16 +103,20 @@ fn is_later(one: &Option<Point>, other: &Option<Point>) -> bool {
     } else {
         one.is_settings_backup.cmp(&other.is_settings_backup)
     };
-    by_term.then(by_kind).then(by_revision).is_gt()
+    by_term.then(by_kept).then(by_kind).then(by_revision).is_gt()
 }
 
-/// Asks for the settings if they have changed since that backup. It also shows a cluster that it has gone back in time.
-pub fn request_after(head: &BackupHead) -> BackupSettingsRequest {
+/// How the controller asks for the settings, if they have changed since the backup that it has `kept`. That also shows a cluster that
+/// it has gone back in time.
+pub fn request_of_controller(kept: Option<&BackupHead>) -> BackupSettingsRequest {
+    let first = BackupSettingsRequest { is_for_controller: true, ..Default::default() };
+    let Some(head) = kept else { return first };
     BackupSettingsRequest {
         known_fingerprint: head.settings.clone().unwrap_or_default().fingerprint,
         seen: Some(Seen { incarnation: head.incarnation.clone(), revision: head.revision }),
         seen_clock_ns: head.clock_ns,
-        max_waiting: None,
+        seen_settings_kept: head.settings_kept,
+        ..first
     }
 }
 
@@ -156,6 +168,22 @@ mod tests {
             let disks = BackupHead { clock_ns, ..whole("9-a", index) };
             assert_eq!(improves(&backup, &basis_of(&disks)), backup_wins, "{index}, {clock_ns}");
             assert_eq!(chosen(&[backup.clone(), disks]).0 == Some(0), backup_wins);
+        }
+    }
+
+    #[test]
+    fn the_controllers_copy_wins_over_old_disks_however_long_they_have_run() {
+        let kept_at = |index| Some(Revision { index, position: 0 });
+        let copy = BackupHead { clock_ns: 500, settings_kept: kept_at(51), ..settings("9-a", 50) };
+        for (settings_kept, is_old) in
+            [(None, true), (kept_at(30), true), (kept_at(51), false), (kept_at(70), false)]
+        {
+            for later in [whole("9-a", 80), settings("9-a", 80)] {
+                let later = BackupHead { clock_ns: 900, settings_kept, ..later };
+                assert_eq!(improves(&copy, &basis_of(&later)), is_old, "{later:?}");
+                assert_eq!(is_behind(&later, &copy), is_old, "{later:?}");
+                assert_eq!(chosen(&[later, copy.clone()]).0 == Some(1), is_old);
+            }
         }
     }
 

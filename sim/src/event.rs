@@ -286,6 +286,8 @@ pub enum AfterLoss {
     },
     /// Two clusters have a leader with a majority at the same time.
     TwoClusters,
+    /// The controller has got settings from disks that lack its last copy.
+    OldSettingsKept,
     /// A node has pinned an earlier incarnation than it had before.
     PinnedOlderCluster {
         /// Its name.

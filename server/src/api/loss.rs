@@ -34,8 +34,8 @@ pub(super) async fn check_caller<RT: Runtime>(
     recover_if(edge, call, known.map(|(it, _)| it), is_behind).await
 }
 
-/// Begins a recovery if the caller has settings of a later revision or cluster time. Old disks can pass the revision within a
-/// second, but reach the time only after they have run for as long as the time that they lack.
+/// Begins a recovery if the caller has a copy of the settings that this cluster has not given. Below cluster version 5, only its
+/// revision and its time show that, and old disks pass both once they have run for as long as the time that they lack.
 pub(super) async fn check_kept_settings<RT: Runtime>(
     edge: &Edge<RT>,
     call: Call<'_, RT>,
@@ -43,9 +43,12 @@ pub(super) async fn check_kept_settings<RT: Runtime>(
 ) -> Result<(), Status> {
     let Some(seen) = &request.seen else { return Ok(()) };
     let revision = parse::revision(&seen.revision).unwrap_or_default();
+    let kept = parse::revision(&request.seen_settings_kept);
+    planted!(TrustsSettingsOfOldVolumes => let kept = None);
     let is_behind = |cluster: &Cluster| {
         incarnation::is_later((&seen.incarnation, revision), cluster, RT::wall_ms())
-            || seen.incarnation == cluster.incarnation && request.seen_clock_ns > cluster.clock.0
+            || seen.incarnation == cluster.incarnation
+                && (kept > cluster.settings_kept || request.seen_clock_ns > cluster.clock.0)
     };
     recover_if(edge, call, [&seen.incarnation, ""], is_behind).await
 }

@@ -63,7 +63,9 @@ fn version_of(command: &storage::Command) -> u32 {
         Some(Command::RaiseVersion(version) | Command::Birth(storage::Birth { version, .. })) => {
             *version
         }
-        Some(Command::PoolsChecked(_) | Command::SkipNodeByForce(_)) => 5,
+        Some(Command::PoolsChecked(_) | Command::SkipNodeByForce(_) | Command::SettingsKept(_)) => {
+            5
+        }
         _ => LOWEST_VERSION,
     }
 }

@@ -45,6 +45,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::ConfirmImports(request) => Command::ConfirmImports(handover::confirm(request)?),
         Message::AgentChecked(checked) => handover::agent_checked(checked)?,
         Message::PoolsChecked(at) => Command::PoolsChecked(revision_of(*at)),
+        Message::SettingsKept(_) => Command::SettingsKept,
         Message::Enrol(enrol) => AccessCommand::Enrol(access::enrol(enrol)?).into(),
         Message::Invite(invite) => access::invite(invite)?.into(),
         Message::Revoke(revoke) => access::revoke(revoke)?.into(),

@@ -203,6 +203,7 @@ pub fn basis(basis: v1::Basis) -> Basis {
         incarnation: it.incarnation,
         clock: ClusterTime(it.clock_ns),
         is_settings_backup: it.is_settings_backup,
+        settings_kept: revision(&it.settings_kept),
     };
     Basis {
         settings: basis.settings.map(point),

@@ -116,6 +116,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 basis: record.basis.map(parse::basis).map(Arc::new),
                 is_closed: record.closed,
                 pools_checked: parse::revision(&record.pools_checked),
+                settings_kept: parse::revision(&record.settings_kept),
             })
         }
         Key::Pool(_) => Record::Pool(Arc::new(decode_pool(bytes)?)),
@@ -187,6 +188,7 @@ fn cluster_record(cluster: &Cluster) -> storage::ClusterRecord {
         basis: cluster.basis.as_deref().map(view::basis),
         closed: cluster.is_closed,
         pools_checked: cluster.pools_checked.map(view::revision),
+        settings_kept: cluster.settings_kept.map(view::revision),
     }
 }
 

@@ -290,6 +290,7 @@ pub fn basis(basis: &Basis) -> v1::Basis {
         term: 0,
         clock_ns: it.clock.0,
         is_settings_backup: it.is_settings_backup,
+        settings_kept: it.settings_kept.map(revision),
     };
     v1::Basis {
         settings: basis.settings.as_ref().map(point),

@@ -52,7 +52,10 @@ fn may_show(bug: Bug, plan: &Plan) -> bool {
         Bug::IgnoresShownAddresses | Bug::SkipsReadyNode | Bug::FormsWithMinority => {
             plan.healings > 0
         }
-        Bug::CountsSilentAsLost | Bug::IgnoresOldVoters | Bug::MixesOrigins => plan.losses > 0,
+        Bug::CountsSilentAsLost
+        | Bug::IgnoresOldVoters
+        | Bug::MixesOrigins
+        | Bug::TrustsSettingsOfOldVolumes => plan.losses > 0,
         Bug::AssignsIdleSubnet
         | Bug::ReleasesUsedSubnet
         | Bug::KeepsSubnetsOfBackup

@@ -76,7 +76,11 @@ impl Cluster {
                 world::sleep(Duration::from_millis(backup_ms)).await;
                 let began = world::now();
                 let file = match self.plan().saves_settings {
-                    true => Caller { cluster: self, name: "person" }.back_up_settings(None).await?,
+                    true => {
+                        Caller { cluster: self, name: "person" }
+                            .back_up_settings(Default::default())
+                            .await?
+                    }
                     false => self.take_backup().await?,
                 };
                 self.record(RunEvent::StateSaved { began });

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use quorate_ctl_recovery::{Step, take};
+use quorate_ctl_recovery::{Backup as _, Step, take};
 use quorate_proto::sources::serial;
 use quorate_proto::v1;
 use quorate_proto::v1::ipam_client::IpamClient;
-use quorate_server::codec::view;
+use quorate_server::codec::{parse, view};
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
@@ -29,15 +29,18 @@ const TRIES: usize = 400;
 const TROUBLE: Duration = Duration::from_secs(4);
 /// How long a replica is down when its disk is changed.
 pub(super) const AWAY: Duration = Duration::from_millis(100);
+/// The number of the pool that is created on old disks. No round has it.
+const LATE_POOL: u32 = 250;
 
 const FEW: &str = "losses: a minority of the disks";
 const MOST: &str = "losses: a majority of the disks";
 const ALL: &str = "losses: all disks";
 const OLD: &str = "losses: all disks go back in time";
+const RAN_ON: &str = "losses: old disks pass the kept settings";
 const INITIALIZED: &str = "losses: a cluster is initialized first";
 const RETURNED: &str = "losses: a disk of the replaced cluster returns";
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 6] = [FEW, MOST, ALL, OLD, INITIALIZED, RETURNED];
+pub(crate) const STEPS: [&str; 7] = [FEW, MOST, ALL, OLD, RAN_ON, INITIALIZED, RETURNED];
 
 impl Cluster {
     /// All rounds of such a run.
@@ -58,7 +61,7 @@ impl Cluster {
         self.add_pool(2 * round).await?;
         let controller = Caller { cluster: self, name: CALLERS[0] };
         let backups = [
-            retry("back up the settings", async || controller.back_up_settings(None).await).await?,
+            retry("back up the settings", async || controller.keep_settings(None).await).await?,
             whole,
         ];
         let (_, backed_up) = self.until_whole().await?;
@@ -87,8 +90,13 @@ impl Cluster {
         }
         self.record_step(kind);
         if let Some(seen) = seen.filter(|_| kind == OLD) {
-            retry("show the cluster a later time", async || self.show_later_time(&seen).await)
-                .await?;
+            let kept = backups[0].head();
+            if kept.settings_kept.is_some() && world::chance(50) {
+                self.let_controller_call_late(&controller, kept).await?;
+            } else {
+                retry("show the cluster a later time", async || self.show_later_time(&seen).await)
+                    .await?;
+            }
         }
         if kind == ALL && world::chance(50) {
             self.initialize(false).await?;
@@ -167,10 +175,39 @@ impl Cluster {
         let mut client =
             IpamClient::new(self.net().channel(0, "node", &self.address(self.any_seat())));
         drop(client.ping(timed(request, PATIENCE)).await);
+        self.has_recovery_after(&seen.incarnation)
+    }
+
+    /// Lets old disks pass the revision and the time of the `kept` settings. Then only the controller calls, until a recovery begins.
+    async fn let_controller_call_late(
+        &self,
+        controller: &Caller<'_>,
+        kept: &v1::BackupHead,
+    ) -> Result<(), GaveUp> {
+        retry("pass the kept settings", async || {
+            self.add_pool(LATE_POOL).await.ok()?;
+            let now = self.replica(self.leader()?)?.machine.read(|state| state.cluster().clone());
+            (Some(now.revision) > parse::revision(&kept.revision) && now.clock.0 > kept.clock_ns)
+                .then_some(())
+        })
+        .await?;
+        self.record_step(RAN_ON);
+        retry("show the cluster the kept settings", async || {
+            if controller.keep_settings(Some(kept)).await.is_some() {
+                self.record(RunEvent::AfterLoss(AfterLoss::OldSettingsKept));
+                return Some(());
+            }
+            self.has_recovery_after(&kept.incarnation)
+        })
+        .await
+    }
+
+    /// `Some` once the leader has a later incarnation.
+    fn has_recovery_after(&self, incarnation: &str) -> Option<()> {
         // A leader that still replays its log can show an earlier recovery.
         let own =
             self.replica(self.leader()?)?.machine.read(|state| state.cluster().incarnation.clone());
-        (serial(&own) > serial(&seen.incarnation)).then_some(())
+        (serial(&own) > serial(incarnation)).then_some(())
     }
 
     /// The person's last step. `Some` once the cluster assigns addresses.

@@ -101,9 +101,17 @@ impl Caller<'_> {
         Look::new(join_all((0..self.cluster.size()).map(inspect)).await.into_iter().flatten())
     }
 
-    /// A backup of the settings, if a replica can make one now, and they differ from those of the `last` one.
-    pub(super) async fn back_up_settings(&self, last: Option<&BackupHead>) -> Option<BackupFile> {
-        let request = timed(last.map(sources::request_after).unwrap_or_default(), PATIENCE);
+    /// The controller's next copy of the settings, if a replica can make one now, and they differ from those that it has `kept`.
+    pub(super) async fn keep_settings(&self, kept: Option<&BackupHead>) -> Option<BackupFile> {
+        self.back_up_settings(sources::request_of_controller(kept)).await
+    }
+
+    /// A backup of the settings, if a replica makes one now.
+    pub(super) async fn back_up_settings(
+        &self,
+        request: v1::BackupSettingsRequest,
+    ) -> Option<BackupFile> {
+        let request = timed(request, PATIENCE);
         BackupFile::receive(
             self.client(self.cluster.any_seat()).backup_settings(request).await.ok()?.into_inner(),
         )

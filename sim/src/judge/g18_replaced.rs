@@ -17,6 +17,9 @@ pub(super) fn on_event(_: &RunHistory, event: &Event) -> Vec<Finding> {
                 lost_pools.join(", ")
             )
         }
+        AfterLoss::OldSettingsKept => {
+            "the settings of old disks have replaced the controller's".to_owned()
+        }
         AfterLoss::TwoClusters => "two clusters have a leader at the same time".to_owned(),
         AfterLoss::PinnedOlderCluster { node } => {
             format!("{node} has returned to an older cluster")

@@ -65,7 +65,10 @@ fn is_harmless(error: &Error) -> bool {
 async fn round(controller: &Controller, secrets: &mut SettingsSecrets) -> Result<()> {
     let capacity = controller.settings.healing.max_settings_bytes.unwrap_or(CAPACITY).min(CAPACITY);
     let stored = secrets.read().await?;
-    let mut request = stored.map(|it| request_after(it, capacity)).unwrap_or_default();
+    let mut request = v1::BackupSettingsRequest {
+        max_waiting: stored.and_then(|it| limit_of_waiting(it, capacity)),
+        ..sources::request_of_controller(stored.map(SettingsBackup::head))
+    };
     let stored_left_out = stored.map_or(0, left_out);
     let left_out = loop {
         match download(&controller.session, request.clone(), capacity).await? {
@@ -91,14 +94,10 @@ fn left_out(backup: &SettingsBackup) -> u64 {
     backup.head().settings.as_ref().map_or(0, |it| it.left_out)
 }
 
-/// Asks for settings that are newer than the stored ones. Their limit stays until there is clearly room again.
-fn request_after(stored: &SettingsBackup, capacity: usize) -> v1::BackupSettingsRequest {
-    let head = stored.head();
-    let v1::SettingsHead { waiting, left_out, .. } = head.settings.clone().unwrap_or_default();
-    v1::BackupSettingsRequest {
-        max_waiting: (left_out > 0 && stored.compressed().len() > capacity / 3).then_some(waiting),
-        ..sources::request_after(head)
-    }
+/// The limit of the stored settings stays until there is clearly room again.
+fn limit_of_waiting(stored: &SettingsBackup, capacity: usize) -> Option<u64> {
+    let v1::SettingsHead { waiting, left_out, .. } = stored.head().settings.as_ref()?;
+    (*left_out > 0 && stored.compressed().len() > capacity / 3).then_some(*waiting)
 }
 
 async fn download(

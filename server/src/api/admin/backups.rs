@@ -1,8 +1,11 @@
 //! Backups: their data, and the note that one was stored.
 
 use quorate_proto::reason::Reason;
+use quorate_proto::storage::v1::SettingsKept;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
+use quorate_proto::v1::backup_part::Part;
+use quorate_state::State;
 use quorate_state::record::Cluster;
 use quorate_tls::Role;
 use tonic::{Code, Status};
@@ -59,7 +62,9 @@ impl Handler for v1::BackupSettingsRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         // The role `backup` only reads, so it must not begin a recovery.
-        if call.caller.is_none_or(|it| it.identity.role() != Role::Backup) {
+        let may_write = call.caller.is_none_or(|it| it.identity.role() != Role::Backup);
+        let is_kept = may_write && self.is_for_controller;
+        if may_write {
             loss::check_kept_settings(edge, call, &self).await?;
         }
         let (machine, replaced) =
@@ -69,7 +74,15 @@ impl Handler for v1::BackupSettingsRequest {
             check_settings_of(export.settings().cluster())?;
             Ok::<_, Status>(export.into_parts(&self, replaced, RT::wall_ms()))
         });
-        let parts = parts.await.map_err(status::storage_failed)??;
+        let mut parts = parts.await.map_err(status::storage_failed)??;
+        // After the export, so that each state with this command has all that the copy has.
+        if let Some(v1::BackupPart { part: Some(Part::Head(head)) }) = parts.first_mut()
+            && is_kept
+            && edge.replica.machine.read(State::has_version_5)
+        {
+            let (header, _noted) = edge.write(Command::SettingsKept(SettingsKept {}), call).await?;
+            head.settings_kept = header.and_then(|it| it.revision);
+        }
         Ok(Box::pin(futures::stream::iter(parts.into_iter().map(Ok))))
     }
 }

@@ -26,6 +26,7 @@ pub fn head_of(cluster: &Cluster, wall_ms: u64) -> BackupHead {
         format: keys::FORMAT,
         revision: Some(view::revision(cluster.revision)),
         clock_ns: cluster.clock.0,
+        settings_kept: cluster.settings_kept.map(view::revision),
         made_wall_ms: wall_ms,
         basis: cluster.basis.as_deref().map(view::basis),
         ..BackupHead::default()

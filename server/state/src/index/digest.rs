@@ -89,6 +89,7 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
         basis,
         is_closed,
         pools_checked,
+        settings_kept,
     } = cluster;
     let mut bytes = Bytes(Vec::with_capacity(128));
     bytes.tag(0).text(cluster_id).text(incarnation).time(*clock).revision(*revision);
@@ -108,11 +109,17 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
             bytes.option(point.as_ref(), |bytes, point| {
                 bytes.text(&point.incarnation).revision(point.revision);
                 bytes.number(point.clock.0).flag(point.is_settings_backup);
+                if let Some(kept) = point.settings_kept {
+                    bytes.tag(7).revision(kept);
+                }
             });
         }
     }
     if let Some(checked) = pools_checked {
         bytes.tag(6).revision(*checked);
+    }
+    if let Some(kept) = settings_kept {
+        bytes.tag(8).revision(*kept);
     }
     xxh3_128(&bytes.0)
 }

@@ -82,6 +82,9 @@ pub struct Cluster {
     pub is_closed: bool,
     /// The agents have checked their containers for the pools of this revision.
     pub pools_checked: Option<Revision>,
+    /// When the controller has last got a copy of the settings in this incarnation. Revision and clock rise on old volumes too, but
+    /// this does not: the controller shows its last copy first.
+    pub settings_kept: Option<Revision>,
 }
 
 /// How old the data of a recovering cluster is. Only data that is newer is loaded in its place.
@@ -106,6 +109,8 @@ pub struct Point {
     pub clock: ClusterTime,
     /// A settings backup was made at this point.
     pub is_settings_backup: bool,
+    /// Its [`Cluster::settings_kept`].
+    pub settings_kept: Option<Revision>,
 }
 
 /// A pool.

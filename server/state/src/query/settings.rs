@@ -45,7 +45,8 @@ impl Settings {
     /// Changes with each record, with the incarnation and version of the cluster, and once in an hour of cluster time.
     pub fn fingerprint(&self) -> u128 {
         let clock = ClusterTime(self.cluster.clock.0 / REFRESH_NS);
-        self.digest_with(&Cluster { clock, revision: Revision::default(), ..self.cluster.clone() })
+        let (revision, settings_kept) = (Revision::default(), None);
+        self.digest_with(&Cluster { clock, revision, settings_kept, ..self.cluster.clone() })
     }
 
     /// The [digest](State::digest) of the state that their records make.

@@ -61,6 +61,7 @@ impl Apply<'_> {
             }
             Command::AgentChecked { node, revision } => Ok(self.agent_checked(node, *revision)),
             Command::PoolsChecked(revision) => Ok(self.pools_checked(*revision)),
+            Command::SettingsKept => Ok(self.settings_kept()),
             Command::Import(all) => self.import(all),
             Command::ConfirmImports(confirm) => self.confirm_imports(confirm),
             Command::Access(command) => self.access(command),

@@ -73,7 +73,7 @@ impl<'a> Controllers<'a> {
     async fn keep_settings(&self, caller: &Caller<'_>) {
         let head = || self.kept().map(|it| it.head().clone());
         let read = head();
-        if let Some(backup) = caller.back_up_settings(read.as_ref()).await
+        if let Some(backup) = caller.keep_settings(read.as_ref()).await
             && head() == read
         {
             self.kept.replace(Some(backup));

@@ -211,7 +211,10 @@ async fn newer_settings_are_loaded_over_an_old_volume_whose_log_has_passed_them(
 
     cluster.restore_disk(0, &old)?;
     cluster.restart_all().await?;
-    let answer = cluster.client().backup_settings(sources::request_after(&kept), PATIENCE).await;
+    let answer = cluster
+        .client()
+        .backup_settings(sources::request_of_controller(Some(&kept)), PATIENCE)
+        .await;
     ensure!(answer.err().and_then(|it| it.reason) == Some(Reason::Recovering));
     recover(cluster, &["a"], "--backups kept --wait 1s --skip-silent")?;
     ensure!(cluster.ctl_line("pool list")?.contains("green"));

@@ -77,6 +77,8 @@ pub enum Command {
     },
     /// The agents have checked their containers for the pools of this revision.
     PoolsChecked(Revision),
+    /// The controller has got a copy of the settings.
+    SettingsKept,
     /// Record addresses that another plugin has given.
     Import(Vec<Foreign>),
     /// A node completes its imported allocations.

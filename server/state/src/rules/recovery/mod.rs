@@ -51,6 +51,11 @@ impl Apply<'_> {
         Done::Recovering
     }
 
+    pub(crate) fn settings_kept(&mut self) -> Done {
+        self.state.cluster.settings_kept = Some(self.at.revision);
+        Done::Noted
+    }
+
     /// Lets the recovery go on without a node. Its stored addresses stay, and it is unreported from now on.
     pub(crate) fn skip_node(&mut self, node: &NodeKey) -> Outcome {
         let Some(status) = self.state.report_status(node) else { return Ok(Done::Skipped) };
@@ -171,6 +176,7 @@ impl State {
     pub fn start_recovery(&mut self, cluster_id: &str, incarnation: &str) {
         self.note_basis((self.cluster.revision, self.cluster.clock));
         self.cluster.is_closed = false;
+        self.cluster.settings_kept = None;
         self.cluster.cluster_id = cluster_id.to_owned();
         self.cluster.incarnation = incarnation.to_owned();
         self.cluster.recovering = Some(self.cluster.revision);
@@ -186,6 +192,7 @@ impl State {
                 revision,
                 clock,
                 is_settings_backup: false,
+                settings_kept: cluster.settings_kept,
             });
             cluster.basis = Some(Arc::new(Basis {
                 settings: here.clone(),

@@ -264,6 +264,7 @@ impl Model {
             | Command::SkipNode(_)
             | Command::SkipNodeByForce(_)
             | Command::PoolsChecked(_)
+            | Command::SettingsKept
             | Command::SkipSilentNode { .. }
             | Command::FinishRecovery { .. } => unreachable!("no sequence says this"),
         }

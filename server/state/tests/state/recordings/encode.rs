@@ -80,6 +80,7 @@ pub(super) fn command(command: &Command) -> storage::Command {
         Command::CloseRecovery(incarnation) => Message::CloseRecovery(incarnation.clone()),
         Command::SkipNode(node) => Message::ExcuseNode(view::node(node)),
         Command::SkipNodeByForce(node) => Message::SkipNodeByForce(view::node(node)),
+        Command::SettingsKept => Message::SettingsKept(storage::SettingsKept {}),
         Command::PoolsChecked(revision) => Message::PoolsChecked(view::revision(*revision)),
         Command::SkipSilentNode { incarnation, node, addresses } => {
             Message::SkipSilentNode(v1::SkipSilentNodeRequest {
