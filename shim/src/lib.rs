@@ -37,6 +37,7 @@ pub mod lock;
 pub mod log;
 pub mod machine;
 pub mod node;
+pub mod node_copy;
 pub mod notice;
 pub mod output;
 #[cfg(feature = "planted-bugs")]

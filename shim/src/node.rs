@@ -16,7 +16,7 @@ use quorate_tls::Pem;
 use serde::{Deserialize, Serialize};
 
 use crate::statedir::{self, StateDir};
-use crate::{durable, machine};
+use crate::{durable, machine, node_copy};
 
 /// Enough for a large bundle of CA certificates. A usual node file has a few kilobytes.
 const MAX_BYTES: usize = 256 << 10;
@@ -217,7 +217,7 @@ impl NodeFile {
 
     fn load(path: &Path) -> Result<NodeFile, Problem> {
         let mut node = NodeFile::load_as_written(path)?;
-        if node.machine_id.is_empty() {
+        if node.machine_id.is_empty() && !node_copy::is_copy(&node, path) {
             // Without any machine id it stays empty, and matches no other machine.
             node.machine_id = machine::id::read().unwrap_or_default();
         }

@@ -6,6 +6,7 @@
 //! | `epoch.lock` | once | locked (flock) while the epoch changes |
 //! | `machine` | durably | the machine that the folder belongs to: [`crate::machine`] |
 //! | `hardware` | by the agent | the hardware that it belongs to: [`crate::machine::hardware`] |
+//! | `node-file/` | by the agent | a copy of the node file for this boot: [`crate::node_copy`] |
 //! | `ledger/` | durably | one file for each attachment that holds addresses: [`crate::ledger`] |
 //! | `users/` | | links from addresses to their ledger records |
 //! | `seen` | in place | the cluster's newest answer: [`crate::machine::seen`] |

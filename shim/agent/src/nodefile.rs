@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use quorate_client::Endpoint;
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_shim::node::{self, Name, NodeFile, Problem, Tls};
+use quorate_shim::node_copy;
 use quorate_shim::statedir::StateDir;
 use quorate_shim::{durable, machine};
 use quorate_text::bounded;
@@ -220,6 +221,7 @@ impl NodeFileWriter {
                 "removing the node file, because it was written for another machine or node: this disk is probably a copy. With \
                  it, this node could release addresses of the other machine"
             );
+            remove_copy(&StateDir::new(&self.state_dir))?;
             // If the node was only renamed, its next file needs the pin and the names.
             std::fs::rename(&self.path, set_aside(&self.path))
                 .map_err(|source| Error::Remove { path: self.path.clone(), source })?;
@@ -252,6 +254,7 @@ impl NodeFileWriter {
             node.write(&self.path)?;
             remove_one(&set_aside(&self.path))?;
         }
+        node_copy::keep(&node);
         Ok(Refreshed { node, written, expires, replicas })
     }
 
@@ -269,7 +272,9 @@ impl NodeFileWriter {
             return Err(Error::Moved { path: self.path.clone(), found, expected });
         }
         new.clone_into(&mut node.incarnation);
-        Ok(node.write(&self.path)?)
+        node.write(&self.path)?;
+        node_copy::keep(&node);
+        Ok(())
     }
 
     /// The existing node file, or the one that was set aside. `None` if it is missing or unreadable, so that a new one is written.
@@ -411,7 +416,8 @@ fn earlier_names(found: &NodeFile, node: &NodeFile) -> Vec<Name> {
 ///
 /// # Errors
 /// If the file cannot be removed.
-pub fn remove(path: &Path) -> Result<bool, Error> {
+pub fn remove(path: &Path, dir: &StateDir) -> Result<bool, Error> {
+    remove_copy(dir)?;
     remove_one(&set_aside(path))?;
     remove_one(path)
 }
@@ -419,6 +425,10 @@ pub fn remove(path: &Path) -> Result<bool, Error> {
 /// Where a node file waits that the plugin must not use.
 fn set_aside(path: &Path) -> PathBuf {
     path.with_extension("earlier")
+}
+
+fn remove_copy(dir: &StateDir) -> Result<(), Error> {
+    node_copy::remove(dir).map_err(|source| Error::Remove { path: dir.path().to_owned(), source })
 }
 
 fn remove_one(path: &Path) -> Result<bool, Error> {

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::durable::{self, Kind};
 use crate::machine::id::{self, MACHINE_ID};
 use crate::node::NodeFile;
+use crate::node_copy;
 use crate::statedir::StateDir;
 
 const FILE: &str = "machine";
@@ -57,7 +58,9 @@ impl Changed {
 /// If the node file is still that of the other machine.
 pub fn check(node: &NodeFile, node_file: &Path) -> Result<(), Changed> {
     let dir = node.state().of_node();
-    let Some(machine_id) = id::read() else { return Ok(()) };
+    let Some(machine_id) = id::read().filter(|_| !node_copy::is_copy(node, node_file)) else {
+        return Ok(());
+    };
     let now = Home {
         machine_id,
         cluster: node.cluster.clone(),

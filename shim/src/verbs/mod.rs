@@ -27,6 +27,7 @@ use crate::attachment::Attachment;
 use crate::clock::Instant;
 use crate::machine::{self, Changed};
 use crate::node::{self, NodeFile};
+use crate::node_copy;
 use crate::session::{CallContext, Session};
 use crate::statedir::{self, StateDir};
 use crate::{failure, kernel, log, output, stdin};
@@ -131,7 +132,12 @@ impl Invocation {
     }
 
     fn node_file(&self) -> PathBuf {
-        self.network.node_file.clone().unwrap_or_else(|| Path::new(NODE_FILE).to_owned())
+        self.network.node_file.clone().unwrap_or_else(|| {
+            let usual = Path::new(NODE_FILE);
+            let is_hidden = usual.parent().is_some_and(|folder| !folder.exists());
+            let copy = is_hidden.then(|| node_copy::find(&self.fallback_dir())).flatten();
+            copy.unwrap_or_else(|| usual.to_owned())
+        })
     }
 
     /// The state folder if the node file cannot be read.

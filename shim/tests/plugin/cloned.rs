@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use quorate_shim::node::NodeFile;
+use quorate_shim::{kernel, node_copy};
 use serde_json::{Value, json};
 
 use crate::support::{Call, Node, Server, with_keys};
@@ -118,4 +120,30 @@ fn after_an_upgrade_the_machine_is_recorded() {
         assert_eq!(node.body("machine")["machineId"], ORIGINAL);
     }
     assert_eq!(server.names(), "allocate release allocate release allocate release allocate");
+}
+
+#[test]
+fn a_container_without_the_nodes_etc_uses_the_copy_of_this_boot_and_a_clone_does_not() {
+    let server = Server::healthy();
+    let mut node = original(&server);
+    node_copy::keep(&NodeFile::read(&node.node_file()).unwrap());
+    let mut config =
+        node.config("1.0.0", json!({"range": "10.0.0.0/24", "stateDir": node.state()}));
+    config["ipam"].as_object_mut().unwrap().remove("nodeFile");
+
+    // The image has a machine id of its own.
+    node.on_machine(Some(CLONE));
+    node.run_as("c2", "ADD", &config).assert_ok();
+    node.run_as("c2", "DEL", &config).assert_silent();
+    assert!(server.names().ends_with("allocate release"), "{}", server.names());
+    node.on_machine(Some(ORIGINAL));
+    node.status().assert_silent();
+
+    let copies = node.state().join("node-file");
+    fs::rename(copies.join(kernel::boot_id().unwrap()), copies.join("another-boot")).unwrap();
+    node.on_machine(Some(CLONE));
+    let message = node.run_as("c3", "ADD", &config).assert_error(11);
+    assert!(message.starts_with("NODE_FILE"), "{message}");
+    node_copy::keep(&NodeFile::read(&node.node_file()).unwrap());
+    assert_eq!(node.names("node-file"), [kernel::boot_id().unwrap()]);
 }

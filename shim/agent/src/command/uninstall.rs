@@ -67,7 +67,7 @@ pub fn uninstall(settings: &Uninstall) -> Result<(), Error> {
         (
             "node file",
             settings.paths.node_file.clone(),
-            nodefile::remove(&settings.paths.node_file)?,
+            nodefile::remove(&settings.paths.node_file, &dir)?,
         ),
         (
             "certificate",

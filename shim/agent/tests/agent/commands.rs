@@ -29,9 +29,11 @@ fn uninstall_is_refused_while_the_node_holds_addresses() {
         assert!(text.contains(part), "{part}: {text}");
     }
     assert!(node.plugin().exists() && node.path("node.json").exists());
+    let copy = node.path("state/node-file").join(quorate_shim::kernel::boot_id().unwrap());
+    assert_eq!(std::fs::read(copy).unwrap(), std::fs::read(node.path("node.json")).unwrap());
 
     assert!(uninstall(&["--force"]).status.success());
-    for path in ["bin/quorate", "node.json", "state/agent.sock"] {
+    for path in ["bin/quorate", "node.json", "state/agent.sock", "state/node-file"] {
         assert!(!node.path(path).exists(), "{path}");
     }
     assert_eq!(node.spooled(), 1, "the spool stays");
