@@ -106,6 +106,7 @@ async fn a_mistake_in_a_table_is_named_briefly() {
         (&gap, "has more than 1048576 bytes"),
         ("IP,VRF\n10.0.0.5,Global\n10.0.0.6,lab\n", "line 3 has \"lab\" in the column \"VRF\""),
         ("IP,Spaces\n10.0.0.6,lab\n", "name the column `space`"),
+        ("IP,IPv6\n10.0.0.5,fd00::5\n", "give it a row of its own"),
         ("Start,To\n10.0.0.5,10.0.0.9\n", "name the column `last`"),
         (&"some text\n".repeat(1_000), "shows an example"),
     ] {

@@ -151,11 +151,14 @@ spec:
         required:
         - spec
         type: object
+        x-kubernetes-preserve-unknown-fields: true
         x-kubernetes-validations:
         - message: "spec.space cannot be changed once it is applied: create another object"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.space) ? self.spec.space : 'default') == (has(oldSelf.spec.space) ? oldSelf.spec.space : 'default')"
         - message: "spec.first cannot be changed once it is applied: create another object"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.first) ? self.spec.first : has(self.spec.address) ? self.spec.address : '') == (has(oldSelf.spec.first) ? oldSelf.spec.first : has(oldSelf.spec.address) ? oldSelf.spec.address : '')"
+        - message: "has an unknown key: settings belong under spec"
+          rule: "size(dyn(self)) <= 4 + (has(self.status) ? 1 : 0)"
     served: true
     storage: true
     subresources:
@@ -624,11 +627,14 @@ spec:
         required:
         - spec
         type: object
+        x-kubernetes-preserve-unknown-fields: true
         x-kubernetes-validations:
         - message: "spec.space cannot be changed once it is applied: create another object"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.space) ? self.spec.space : 'default') == (has(oldSelf.spec.space) ? oldSelf.spec.space : 'default')"
         - message: "spec.name cannot be changed once it is applied: create another object"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.name) ? self.spec.name : self.metadata.name) == (has(oldSelf.spec.name) ? oldSelf.spec.name : oldSelf.metadata.name)"
+        - message: "has an unknown key: settings belong under spec"
+          rule: "size(dyn(self)) <= 4 + (has(self.status) ? 1 : 0)"
     served: true
     storage: true
     subresources:

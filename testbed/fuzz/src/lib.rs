@@ -70,7 +70,7 @@ fn networks_in_a_file(input: &[u8]) -> bool {
 /// The spreadsheet or YAML of `quoratectl apply`.
 fn declaration(input: &[u8]) -> bool {
     let file = file_with(input);
-    shown(declared::file::read(&[file.path().to_owned()])).is_some()
+    shown(declared::file::read(&[file.path().to_owned()], false)).is_some()
 }
 
 /// What a probe hears on the wire.

@@ -14,8 +14,8 @@ use quorate_netconf::addresses::Span;
 use quorate_proto::v1;
 use quorate_text::duration;
 use schemars::{JsonSchema, Schema, json_schema};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{self, IgnoredAny};
+use serde::{Deserialize, Deserializer};
 
 use crate::parse::{self, Exclusion};
 use placement::{Labels, Namespace, PerNodeEntry, Priority};
@@ -89,11 +89,11 @@ pub struct PoolEntry {
     #[schemars(skip)]
     version: Option<Version>,
     #[schemars(skip)]
-    _inline: Ignored,
+    _inline: Given<bool>,
     #[schemars(skip)]
     _capacity: Given<Count>,
     #[schemars(skip)]
-    _capacity_text: Ignored,
+    _capacity_text: Given<Count>,
     #[schemars(skip)]
     _allocated: Given<Count>,
     #[schemars(skip)]
@@ -103,17 +103,18 @@ pub struct PoolEntry {
     #[schemars(skip)]
     _reserved: Given<Count>,
     #[schemars(skip)]
-    _reserved_text: Ignored,
+    _reserved_text: Given<Count>,
     #[schemars(skip)]
     _free: Given<Count>,
     #[schemars(skip)]
-    _free_text: Ignored,
+    _free_text: Given<Count>,
     #[schemars(skip)]
-    _used_percent: Ignored,
+    _used_percent: Given<Count>,
     #[schemars(skip)]
     _outside: Given<Count>,
+    #[serde(default, deserialize_with = "counted_ranges")]
     #[schemars(skip)]
-    _ranges: Ignored,
+    _ranges: (),
     #[schemars(skip)]
     _subnets: Option<SubnetCounts>,
     #[schemars(skip)]
@@ -136,6 +137,19 @@ impl PoolEntry {
 /// The parser's message, without the keys that are accepted only to be ignored.
 pub fn explained(message: &str) -> String {
     message.split(", version, inline").next().unwrap_or_default().to_owned()
+}
+
+/// Ranges that somebody has written must not pass for those that `pool show` counts, and be ignored.
+fn counted_ranges<'de, D: Deserializer<'de>>(source: D) -> Result<(), D::Error> {
+    #[derive(Deserialize)]
+    struct Counted {
+        #[serde(rename = "capacity")]
+        _capacity: Parsed<Count>,
+    }
+    let advice = "`ranges` is not a setting: limit a pool with `first`, `last` and `exclude`";
+    Option::<Vec<Counted>>::deserialize(source)
+        .map(drop)
+        .map_err(|_not_counts| de::Error::custom(advice))
 }
 
 /// A list of subnets must not pass for this, and be ignored.

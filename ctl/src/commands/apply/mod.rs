@@ -68,7 +68,7 @@ impl Verb for Apply {
         let session = &connect(options).await?;
         let Apply { files, dry_run, prune, if_diff } = self;
         let if_diff = if_diff.unwrap_or_default();
-        let request = v1::ApplyPoolsRequest { dry_run, prune, if_diff, ..file::read(&files)? };
+        let request = v1::ApplyPoolsRequest { dry_run, if_diff, ..file::read(&files, prune)? };
         let answer = apply(session, request.clone()).await?;
         let changes = answer.pools.clone();
         output::write(session.output, &Diff::new(answer, dry_run))?;

@@ -19,6 +19,7 @@ async fn two_controllers_make_quorate_match_the_objects() -> Result<()> {
         site.start_controller("--interval=500ms")?;
     }
     kubernetes_refuses_what_it_can(&site).await?;
+    a_key_in_the_wrong_place_is_refused(&site).await?;
     a_mistake_blocks_no_other_object(&site).await?;
     changes_by_hand_are_undone(&site).await?;
     nothing_is_written_at_rest(&site).await?;
@@ -52,6 +53,30 @@ async fn kubernetes_refuses_what_it_can(site: &Site) -> Result<()> {
     refused(site.patch("reservations/printers", moved).await, "cannot be changed")?;
     let explained = site.api.kubectl("explain pool.spec.perNode.prefix")?;
     ensure!(explained.contains("prefix length of each subnet"), "{explained}");
+    Ok(())
+}
+
+/// As Helm and Argo CD send objects: without the strict check that `kubectl` asks for.
+async fn a_key_in_the_wrong_place_is_refused(site: &Site) -> Result<()> {
+    let pool = json!({"cidr": "10.2.0.0/24", "routes": [{"dst": "0.0.0.0/0"}], "dns": {},
+        "perNode": {"prefix": 28}, "nodeSelector": {"matchLabels": {"rack": "a"}}});
+    let in_pool =
+        ["", "/spec", "/spec/routes/0", "/spec/dns", "/spec/perNode", "/spec/nodeSelector"];
+    for (kind, spec, places) in
+        [("Pool", pool, &in_pool[..]), ("Reservation", json!({"first": "10.2.0.2"}), &in_pool[..2])]
+    {
+        let path = format!("/apis/ipam.quorate.io/v1/{}s?dryRun=All", kind.to_lowercase());
+        let plain = json!({"apiVersion": "ipam.quorate.io/v1", "kind": kind, "metadata": {"name": "a"}, "spec": spec});
+        site.api.send("POST", &path, &plain).await?;
+        for (place, key) in places
+            .iter()
+            .flat_map(|place| ["excludes", "ranges", "reserved"].map(|key| (place, key)))
+        {
+            let mut object = plain.clone();
+            object.pointer_mut(place).unwrap()[key] = json!(["10.2.0.7"]);
+            refused(site.api.send("POST", &path, &object).await, "unknown key")?;
+        }
+    }
     Ok(())
 }
 

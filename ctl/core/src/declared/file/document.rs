@@ -26,7 +26,7 @@ pub(super) struct Declared {
     reservations: Vec<v1::Reservation>,
     bytes: usize,
     pub(super) has_version: bool,
-    /// It has a pool or a list, although that may be empty.
+    /// It has a pool or a list of YAML, although that may be empty.
     pub(super) has_lists: bool,
 }
 
@@ -45,6 +45,7 @@ impl Declared {
 
     pub(super) fn append(&mut self, mut other: Declared) -> Result<(), Excess> {
         self.bytes += other.bytes;
+        self.has_lists |= other.has_lists;
         self.pools.append(&mut other.pools);
         self.reservations.append(&mut other.reservations);
         self.check()

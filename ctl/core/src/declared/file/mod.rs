@@ -3,6 +3,8 @@
 mod document;
 mod form;
 mod table;
+#[cfg(test)]
+mod takes_effect;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,7 +16,7 @@ use quorate_text::yaml;
 use self::document::{Declared, Excess};
 use self::table::Table;
 use crate::declared::explained;
-use crate::error::{PartError, Result};
+use crate::error::{Error, PartError, Result};
 use crate::output::print_note;
 
 /// Largest file in MiB.
@@ -52,14 +54,20 @@ enum Problem {
 /// The objects of all files. `-` is standard input.
 ///
 /// # Errors
-/// If a file cannot be read or has a mistake, or if the objects do not fit into one request.
-pub fn read(paths: &[PathBuf]) -> Result<v1::ApplyPoolsRequest> {
+/// If a file cannot be read or has a mistake, if the objects do not fit into one request, or if only spreadsheets would `prune`.
+pub fn read(paths: &[PathBuf], prune: bool) -> Result<v1::ApplyPoolsRequest> {
     let mut all = Declared::default();
     for path in paths {
         let added = read_one(path).and_then(|declared| Ok(all.append(declared)?));
         added.map_err(|problem| BadFile { path: path.clone(), problem })?;
     }
-    Ok(all.into())
+    if prune && !all.has_lists {
+        return Err(Error::Usage(
+            "a spreadsheet has no pools, so --prune would delete them: give the file with your pools too, as from \
+             `quoratectl pool list -o yaml`",
+        ));
+    }
+    Ok(v1::ApplyPoolsRequest { prune, ..all.into() })
 }
 
 fn read_one(path: &Path) -> Result<Declared, Problem> {
@@ -78,7 +86,6 @@ fn read_one(path: &Path) -> Result<Declared, Problem> {
 struct Documents {
     all: Declared,
     count: usize,
-    has_lists: bool,
     fault: Option<Problem>,
 }
 
@@ -86,7 +93,6 @@ impl Extend<Declared> for Documents {
     fn extend<I: IntoIterator<Item = Declared>>(&mut self, documents: I) {
         for document in documents {
             self.count += 1;
-            self.has_lists |= document.has_lists;
             self.fault = match self.fault.take() {
                 None if !document.has_version => Some(Problem::NoVersion(self.count)),
                 None => self.all.append(document).err().map(Problem::from),
@@ -113,7 +119,7 @@ fn documents(text: &str) -> Result<Declared, Problem> {
     match documents.fault {
         Some(fault) => Err(fault),
         // With --prune, the output of a generator that has failed would delete everything.
-        None if !documents.has_lists => Err(Problem::Empty),
+        None if !documents.all.has_lists => Err(Problem::Empty),
         None => Ok(documents.all),
     }
 }

@@ -42,6 +42,8 @@ const LAST: &[&str] = &["last", "lastaddress", "end", "endaddress", "endip", "la
 const SPACE: &[&str] = &["space"];
 /// Columns that may be about the address space. Quorate cannot know which space they mean.
 const LIKE_SPACE: [&str; 4] = ["space", "addressspace", "networkname", "vrf"];
+/// A column with one of these words in its title may have further addresses of a device.
+const OF_ADDRESSES: [&str; 7] = ["ip", "ips", "ipv", "vip", "addr", "address", "range"];
 const IDENTITY: &[&str] = &["identity", "for"];
 /// The first of these that is not empty counts.
 const NOTE: &[&str] =
@@ -75,9 +77,9 @@ pub(super) enum Problem {
     MayBeSpace(u64, String, String),
     #[error(
         "line {0} has an address in the column {1:?}, which Quorate does not read. If it ends a range, name the column \
-         `last`. If not, remove the column"
+         `last`. To reserve it too, give it a row of its own. Otherwise remove the column"
     )]
-    MayBeLast(u64, String),
+    MayBeAddress(u64, String),
     #[error(transparent)]
     Excess(#[from] Excess),
     #[error(transparent)]
@@ -208,18 +210,21 @@ impl<'a> Table<'a> {
         Ok(declared)
     }
 
-    /// The columns that are not read, although they seem to stand for `space` or `last`, which the table lacks.
+    /// The columns that are not read, although they seem to have addresses, or the space that the table lacks.
     fn doubtful_columns(&self) -> Vec<(usize, Meant)> {
         let lacks = |names: &[&str]| !self.names.iter().any(|name| names.contains(&&**name));
-        let meant = |name: &str| {
+        let meant = |name: &str, title: &str| {
             if lacks(SPACE) && spelling::meant(name, LIKE_SPACE).is_some() {
                 return Some(Meant::Space);
             }
             let like_last = LAST.iter().copied().chain(["to", "until", "stop"]);
-            (lacks(LAST) && spelling::meant(name, like_last).is_some()).then_some(Meant::Last)
+            let is_last = lacks(LAST) && spelling::meant(name, like_last).is_some();
+            let mut words = title.split(|it: char| !it.is_alphabetic());
+            (is_last || words.any(|word| spelling::meant(word, OF_ADDRESSES).is_some()))
+                .then_some(Meant::Address)
         };
         let unread = self.names.iter().enumerate().filter(|(_, name)| !is_read(name));
-        unread.filter_map(|(at, name)| Some((at, meant(name)?))).collect()
+        unread.filter_map(|(at, name)| Some((at, meant(name, &self.header[at])?))).collect()
     }
 
     /// Refuses a row that would reserve other addresses if such a column were read.
@@ -236,8 +241,10 @@ impl<'a> Table<'a> {
             Meant::Space if !is_default => {
                 Err(Problem::MayBeSpace(line, title(), excerpt(cell, SHOWN)))
             }
-            Meant::Last if parse::range(cell).is_ok() => Err(Problem::MayBeLast(line, title())),
-            Meant::Space | Meant::Last => Ok(()),
+            Meant::Address if parse::range(cell).is_ok() => {
+                Err(Problem::MayBeAddress(line, title()))
+            }
+            Meant::Space | Meant::Address => Ok(()),
         }
     }
 
@@ -273,7 +280,7 @@ impl<'a> Table<'a> {
 #[derive(Clone, Copy)]
 enum Meant {
     Space,
-    Last,
+    Address,
 }
 
 fn is_read(column: &str) -> bool {

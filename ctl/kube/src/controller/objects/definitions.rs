@@ -140,12 +140,22 @@ fn definition(kind: Kind) -> Value {
         column("Message", "string", &ready("message"), true),
     ]);
     let name = json!({"type": "string", "maxLength": MAX_OBJECT_NAME});
+    let rules = [
+        fixed("has(self.spec.space) ? self.spec.space : 'default'", "space"),
+        name_rule,
+        // The others are `apiVersion`, `kind`, `metadata` and `spec`.
+        json!({
+            "rule": "size(dyn(self)) <= 4 + (has(self.status) ? 1 : 0)",
+            "message": "has an unknown key: settings belong under spec",
+        }),
+    ];
     let schema = json!({
         "type": "object",
+        "x-kubernetes-preserve-unknown-fields": true,
         "description": description,
         "required": ["spec"],
         "properties": {"metadata": {"type": "object", "properties": {"name": name}}, "spec": spec, "status": status},
-        "x-kubernetes-validations": [fixed("has(self.spec.space) ? self.spec.space : 'default'", "space"), name_rule],
+        "x-kubernetes-validations": rules,
     });
     // Without the CRD, Kubernetes would delete all its objects.
     let keep = json!({"helm.sh/resource-policy": "keep", "argocd.argoproj.io/sync-options": "Delete=false,Prune=false"});
