@@ -111,7 +111,7 @@ pub async fn agents(session: &Session, node: Option<&v1::Node>) -> Result<Vec<v1
             page_token,
             node: node.cloned(),
             findings: true,
-            duplicates: false,
+            ..Default::default()
         };
         let page = session.client.list_agents(request, left).await;
         let page = page.map_err(Error::call("agents were not listed"))?;

@@ -10,11 +10,13 @@ use quorate_ctl_core::view::parts::Revision;
 use quorate_ctl_core::{output, parse, query};
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
+use quorate_proto::v1::list_agents_request::Rehearsed;
 use quorate_text::view::{Style, View};
 use quorate_text::words::{counted, escape};
 use serde::Serialize;
 
 use super::first_report;
+use super::rehearsal::rehearse;
 use crate::verb::Verb;
 
 /// Confirm that a node was reinstalled or replaced by another machine
@@ -57,6 +59,10 @@ impl Verb for Accept {
         if !confirmed.yes {
             let full = format!("{cluster}/{name}");
             let Some(summary) = known.summary() else { return Err(Error::UnknownNode(full)) };
+            let node = Some(v1::Node { cluster: cluster.clone(), name: name.clone() });
+            let request = v1::AcceptNodeRequest { node, machine_id: machine_id.clone(), force };
+            rehearse(session, Rehearsed::Accept(request), format!("node {full} was not accepted"))
+                .await?;
             let statement = format!(
                 "{summary}\n{}You confirm that {full} is now machine {}, and that the containers of its \
                      earlier machines are gone. Its agent will release their addresses.",

@@ -5,6 +5,7 @@ mod first_report;
 mod invite;
 mod label;
 mod list;
+mod rehearsal;
 mod retire;
 mod show;
 

@@ -10,11 +10,13 @@ use quorate_ctl_core::view::parts::{Attachment, Revision};
 use quorate_ctl_core::{output, parse, query};
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
+use quorate_proto::v1::list_agents_request::Rehearsed;
 use quorate_text::view::{Style, Value, View, grid};
 use quorate_text::words::{counted, escape, or_dash};
 use serde::Serialize;
 
 use super::first_report;
+use super::rehearsal::rehearse;
 use crate::verb::Verb;
 
 /// Confirm that a node is dead, and release all addresses that it holds
@@ -56,6 +58,13 @@ impl Verb for Retire {
         }
         let (name, summary) = to_retire(session, &node, machine_id.as_deref(), force).await?;
         if !confirmed.yes {
+            let request = v1::RetireNodeRequest {
+                node: Some(v1::Node { cluster: node.0.clone(), name: node.1.clone() }),
+                machine_id: machine_id.clone().unwrap_or_default(),
+                force,
+            };
+            rehearse(session, Rehearsed::Retire(request), format!("node {name} was not retired"))
+                .await?;
             let machine = machine_id.as_deref().map_or_else(
                 || "all its machines".to_owned(),
                 |id| format!("machine {}", escape(id)),

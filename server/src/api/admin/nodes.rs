@@ -3,11 +3,12 @@
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::storage::v1::{AcceptNode, RetireNode};
 use quorate_proto::v1;
+use quorate_proto::v1::list_agents_request::Rehearsed;
 use quorate_state::types::NodeKey;
 use quorate_state::{Done, NodeSummary};
 use quorate_tls::{Credential, Identity};
 
-use super::running_pods::check_no_pods_run;
+use super::running_pods::{check_acceptance, check_retirement};
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
@@ -71,6 +72,11 @@ impl Handler for v1::ListAgentsRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
+        match &self.rehearsed {
+            Some(Rehearsed::Retire(request)) => check_retirement(edge, request)?,
+            Some(Rehearsed::Accept(request)) => check_acceptance(edge, request)?,
+            None => {}
+        }
         let (cluster, mut page) = edge.agents.page(&edge.replica, &edge.deleted, &self)?;
         for agent in &mut page.agents {
             let key = parse::node("node", &agent.node)?;
@@ -115,10 +121,8 @@ impl Handler for v1::RetireNodeRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let v1::RetireNodeRequest { node, machine_id, force } = self;
-        if !force {
-            check_no_pods_run(edge, &node, |id| machine_id.is_empty() || id == machine_id)?;
-        }
+        check_retirement(edge, &self)?;
+        let v1::RetireNodeRequest { node, machine_id, .. } = self;
         retire(edge, RetireNode { node, machine_id, silent_at: None }, call).await
     }
 }
@@ -145,10 +149,8 @@ impl Handler for v1::AcceptNodeRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let v1::AcceptNodeRequest { node, machine_id, force } = self;
-        if !force {
-            check_no_pods_run(edge, &node, |id| id != machine_id)?;
-        }
+        check_acceptance(edge, &self)?;
+        let v1::AcceptNodeRequest { node, machine_id, .. } = self;
         let command = Command::AcceptNode(AcceptNode { node, machine_id });
         let (header, done) = edge.write(command, call).await?;
         let Done::Accepted(accepted) = done else { return Err(status::unexpected(&done)) };

@@ -16,6 +16,26 @@ use crate::codec::{parse, view};
 use crate::nodes::living::Boot;
 use crate::runtime::Runtime;
 
+pub(super) fn check_retirement<RT: Runtime>(
+    edge: &Edge<RT>,
+    request: &v1::RetireNodeRequest,
+) -> Result<(), Status> {
+    let v1::RetireNodeRequest { node, machine_id, force } = request;
+    if *force {
+        Ok(())
+    } else {
+        check_no_pods_run(edge, node, |id| machine_id.is_empty() || id == machine_id)
+    }
+}
+
+pub(super) fn check_acceptance<RT: Runtime>(
+    edge: &Edge<RT>,
+    request: &v1::AcceptNodeRequest,
+) -> Result<(), Status> {
+    let v1::AcceptNodeRequest { node, machine_id, force } = request;
+    if *force { Ok(()) } else { check_no_pods_run(edge, node, |id| id != machine_id) }
+}
+
 /// Refuses if a machine that `would_lose` its addresses has lately reported running pods or claims.
 pub(super) fn check_no_pods_run<RT: Runtime>(
     edge: &Edge<RT>,

@@ -101,6 +101,10 @@ async fn a_machine_with_running_pods_loses_its_addresses_only_by_force_and_until
             refused.contains("of node local/a is alive") && refused.contains("--force"),
             "{refused}"
         );
+        let shown =
+            super::recover::on_terminal(&cluster, mistake.trim_end_matches("--yes")).output()?;
+        let shown = String::from_utf8(shown.stdout)?;
+        assert!(shown.contains("is alive") && !shown.contains("You confirm"), "{shown}");
     }
     let retired = cluster.ctl_line("node retire local/a --yes --force")?;
     assert!(retired.contains("1 attachment released"), "{retired}");

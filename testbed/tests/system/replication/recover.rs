@@ -283,15 +283,16 @@ async fn a_late_copy_of_a_request_forms_no_cluster() -> Result<()> {
     Ok(())
 }
 
-/// The command on a terminal.
-fn on_terminal(cluster: &Cluster) -> Command {
+const BY_HAND: &str = "recover --backups kept --wait 3s --agents-call-within 1s";
+
+/// `quoratectl` with these arguments on a terminal.
+pub(super) fn on_terminal(cluster: &Cluster, arguments: &str) -> Command {
     let ctl = cluster.ctl_command();
     let words = [ctl.get_program()]
         .into_iter()
         .chain(ctl.get_args())
         .map(|it| format!("'{}' ", it.display()));
-    let line =
-        String::from_iter(words) + "recover --backups kept --wait 3s --agents-call-within 1s";
+    let line = String::from_iter(words) + arguments;
     let mut terminal = Command::new("script");
     terminal.args(["--quiet", "--command", &line, "/dev/null"]).current_dir(cluster.folder());
     terminal.envs(ctl.get_envs().filter_map(|(name, value)| Some((name, value?))));
@@ -302,7 +303,9 @@ fn on_terminal(cluster: &Cluster) -> Command {
 fn recover_by_hand(cluster: &Cluster, answers: &str) -> Result<String> {
     let file = cluster.folder().join("answers");
     fs::write(&file, answers)?;
-    Ok(String::from_utf8(on_terminal(cluster).stdin(fs::File::open(file)?).output()?.stdout)?)
+    Ok(String::from_utf8(
+        on_terminal(cluster, BY_HAND).stdin(fs::File::open(file)?).output()?.stdout,
+    )?)
 }
 
 /// Loses the disk, and answers until the command asks whether to finish. Returns its keyboard and the file of its screen.
@@ -312,8 +315,10 @@ async fn at_the_last_question(cluster: &mut Cluster) -> Result<(Child, ChildStdi
     back_up(cluster, "")?;
     lose(cluster, &[0]).await?;
     let screen = cluster.folder().join("screen");
-    let mut terminal =
-        on_terminal(cluster).stdin(Stdio::piped()).stdout(fs::File::create(&screen)?).spawn()?;
+    let mut terminal = on_terminal(cluster, BY_HAND)
+        .stdin(Stdio::piped())
+        .stdout(fs::File::create(&screen)?)
+        .spawn()?;
     let mut keys = terminal.stdin.take().context("no input")?;
     keys.write_all(b"recover\nunknown\n")?;
     until_contains("or type finish", async || Ok(fs::read_to_string(&screen)?)).await?;
