@@ -199,8 +199,8 @@ enrolment:
   # -- Give each node its own certificate. Before Kubernetes 1.30, nodes use the shared one all the same.
   # @ {type: [boolean, "null"]}
   enabled: true
-  # -- The certificate that all nodes share. `auto` keeps it if it exists, `always` makes it, and `refuse` deletes and
-  # refuses it. With cert-manager under Argo CD or `helm template`, `auto` means `always`.
+  # -- The certificate that all nodes share. With `auto`, it ends once all nodes have their own. `always` makes and
+  # keeps it, and `refuse` deletes and refuses it.
   # @ {type: [string, "null"], enum: [auto, always, refuse]}
   sharedCertificate: auto
   # -- Lifetime of a node's certificate. Its agent renews it when a third is left.

@@ -36,8 +36,6 @@ class Binaries:
     def _secrets(self, namespace):
         """Creates the secrets with `certs init`. Writes each one into its own folder, and returns their keys."""
         certs = self.root / "certs"
-        # An authority for nodes too, as during the move from the shared certificate.
-        self._run([self.path("quoratectl"), "certs", "node-authority", "--dir", str(certs)]).check_returncode()
         made = self._run([self.path("quoratectl"), "certs", "init", "--kubernetes", "--with-admin",
                           "--namespace", namespace, "--dir", str(certs), *[f"--replica=quorate-{i}" for i in range(5)]])
         if made.returncode != 0:

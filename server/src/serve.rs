@@ -28,7 +28,7 @@ use crate::accept::{Handshakes, TlsIncoming};
 use crate::api::access::validity::Validity;
 use crate::api::access::{Access, TrustedControllers};
 use crate::api::peer::PeerService;
-use crate::api::{Edge, record_denials, status};
+use crate::api::{Edge, end_shared_certificate, record_denials, status};
 use crate::connection::Connection;
 use crate::health::HealthService;
 use crate::http::{self, Http, Secure};
@@ -151,6 +151,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     servers.spawn(record_denials(replica.clone(), edge.access.clone()).map(Ok));
     if let Some(secured) = &secured {
         servers.spawn(secured.validity.clone().follow(secured.server.clone()).map(Ok));
+        servers.spawn(end_shared_certificate(edge.clone(), settings.shared_wait()).map(Ok));
     }
     if let Some(authority) = node_authority {
         servers.spawn(authority.follow().map(Ok));

@@ -107,6 +107,11 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_REFUSE", value_name = "SUBJECT", value_delimiter = ',', value_parser = parse_subject)]
     pub refuse: Vec<String>,
 
+    /// Revoke the shared node certificate once the nodes have enrolled, and none has used it for this long. 0 keeps it, and
+    /// undoes such a revocation.
+    #[arg(long, env = "QUORATE_END_SHARED_CERTIFICATE_S", value_name = "S", default_value_t = 300)]
+    pub end_shared_certificate_s: u64,
+
     /// The Kubernetes cluster whose controller may change pools and reservations. Empty for none.
     #[arg(long, env = "QUORATE_POOL_CONTROLLER", value_name = "CLUSTER", default_value = "")]
     pub pool_controller: String,
@@ -286,6 +291,11 @@ impl Settings {
     /// How long a stop may be delayed.
     pub fn stop_wait(&self) -> Duration {
         Duration::from_secs(self.stop_wait_s)
+    }
+
+    /// How long the shared certificate must be unused before it ends.
+    pub fn shared_wait(&self) -> Duration {
+        Duration::from_secs(self.end_shared_certificate_s)
     }
 
     /// Address at which others reach this replica, as far as it is known before it listens.

@@ -142,6 +142,9 @@ fn remedy(error: &CallError) -> &'static str {
         return match error.code {
             _ if error.needs_tls() => "set \"tls\" instead of \"insecure\" in the node file",
             tonic::Code::PermissionDenied => "renew this node's certificate",
+            tonic::Code::Unauthenticated if error.message.contains("expired") => {
+                "a certificate has expired: run `quoratectl certs renew`"
+            }
             tonic::Code::Unauthenticated => {
                 "check the certificates of this node and of the servers"
             }
@@ -179,6 +182,7 @@ fn remedy(error: &CallError) -> &'static str {
         Reason::WrongReplica => "an endpoint has the address of another replica: correct it",
         Reason::PermissionDenied => match error.metadata.get("certificate").map(String::as_str) {
             Some("revoked") => "this node's certificate is revoked: `quoratectl certs revoked`",
+            Some("expired") => "this node's certificate has expired: read its agent's log",
             Some(_) => "the node's agent must get a new certificate: read its log",
             None => "use a certificate that was issued for this node",
         },

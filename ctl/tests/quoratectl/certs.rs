@@ -71,7 +71,8 @@ fn modes(dir: &str) -> Vec<(String, u32)> {
 async fn init_creates_private_files_for_every_role() {
     let (_parent, dir) = folder();
     let ended = init(&dir, &["--dns", "quorate.example.org"]).await;
-    let names = ["admin", "ca", "node", "quorate-0", "quorate-1", "quorate-2", "viewer"];
+    let names =
+        ["admin", "ca-nodes", "ca", "node", "quorate-0", "quorate-1", "quorate-2", "viewer"];
     let mut expected = vec![(".".to_owned(), 0o700)];
     expected.extend(
         names
@@ -272,10 +273,14 @@ async fn secrets_hold_all_that_pods_need_and_not_the_authoritys_key() {
                 assert_eq!(data["quorate-2.key"], file("quorate-2.key").as_str());
             }
             "quorate-node-tls" => assert_eq!(data["tls.crt"], file("node.crt").as_str()),
+            "quorate-node-ca" => assert_eq!(data["tls.key"], file("ca-nodes.key").as_str()),
             _ => assert_eq!(data["tls.key"], file("admin.key").as_str()),
         }
     }
-    assert_eq!(names, ["quorate-server-tls", "quorate-node-tls", "quorate-admin-tls"]);
+    assert_eq!(
+        names,
+        ["quorate-server-tls", "quorate-node-tls", "quorate-admin-tls", "quorate-node-ca"]
+    );
     assert!(!text.contains(file("ca.key").lines().nth(1).unwrap()));
     assert!(modes(&dir).contains(&("secrets.yaml".to_owned(), 0o600)));
     // A renewed certificate gets into the Secrets when they are written again.
@@ -325,7 +330,7 @@ async fn secrets_make_nobody_an_admin_and_stay_in_their_namespace() {
         certs(&[&secrets[..], more].concat()).await.assert_success();
         let text = std::fs::read_to_string(&file).unwrap();
         let count = text.matches(&format!("  namespace: {namespace}\n")).count();
-        assert_eq!(count, if admin { 3 } else { 2 }, "{more:?}");
+        assert_eq!(count, if admin { 4 } else { 3 }, "{more:?}");
         assert_eq!(
             [text.contains("quorate-admin-tls"), text.contains(key)],
             [admin; 2],

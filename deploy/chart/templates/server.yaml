@@ -110,6 +110,9 @@ spec:
             {{- if (include "quorate.controller" . | fromYaml).heals }}
             - { name: QUORATE_HEALING_CONTROLLER, value: {{ quote .Values.clusterName }} }
             {{- end }}
+            {{- if or (not $enrolment.enabled) (eq (dig "sharedCertificate" "" (.Values.enrolment | default dict) | toString) "always") }}
+            - { name: QUORATE_END_SHARED_CERTIFICATE_S, value: "0" }
+            {{- end }}
             {{- if $enrolment.enabled }}
             # Nodes can enrol once these files exist.
             - { name: QUORATE_NODE_CA_CERT, value: /etc/quorate/node-ca/tls.crt }

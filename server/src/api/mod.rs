@@ -30,5 +30,6 @@ mod route;
 pub mod status;
 mod streamed;
 
+pub use admin::shared_certificate::end_shared_certificate;
 pub use audit::record_denials;
 pub use edge::{Call, Edge};

@@ -1,7 +1,9 @@
-//! When each node called last, and with which version. For people only, and lost when this replica restarts.
+//! When each node called last, and with which version and certificate. Lost when this replica restarts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -43,7 +45,10 @@ impl Contact {
 
 /// The last call of each node. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Contacts(Arc<Mutex<BTreeMap<NodeKey, Contact>>>);
+pub struct Contacts {
+    last: Arc<Mutex<BTreeMap<NodeKey, Contact>>>,
+    shared_calls: Arc<AtomicU64>,
+}
 
 impl Contacts {
     /// Records a call of a node. The version is cut to a reasonable length.
@@ -78,7 +83,10 @@ impl Contacts {
         credential: Option<&Credential>,
         change: impl FnOnce(&mut Contact),
     ) {
-        let mut contacts = self.0.lock();
+        if credential.is_some_and(|it| it.identity.is_shared()) {
+            self.shared_calls.fetch_add(1, Relaxed);
+        }
+        let mut contacts = self.last.lock();
         if contacts.len() >= MAX_NODES && !contacts.contains_key(&node) {
             return;
         }
@@ -93,7 +101,12 @@ impl Contacts {
 
     /// The last call of that node; all fields are empty if there was none.
     pub fn of(&self, node: &NodeKey) -> Contact {
-        self.0.lock().get(node).cloned().unwrap_or_default()
+        self.last.lock().get(node).cloned().unwrap_or_default()
+    }
+
+    /// A number that rises with each call that has a shared certificate.
+    pub fn shared_calls(&self) -> u64 {
+        self.shared_calls.load(Relaxed)
     }
 }
 

@@ -20,8 +20,9 @@ create_settings() {
 print_settings() {
   local list
   for list in 'pool list' 'pool subnets' 'certs revoked'; do
+    # The replicas revoke the shared certificate at a time of their own.
     # shellcheck disable=SC2086
-    quoratectl --timeout 30s $list -o name
+    quoratectl --timeout 30s $list -o name | sed '/^node\/\*$/d'
   done
   ask '.reservations[] | select(.note == "printer") | .first' reservation list
 }

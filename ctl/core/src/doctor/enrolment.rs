@@ -26,6 +26,7 @@ pub(super) fn certificates(survey: &Survey) -> Check {
     replicas::certificates(survey)
         .find(&problems::RENEWAL_FAILS, failing(true))
         .find(&problems::REVOKED, users(CertificateKind::Revoked).map(node_of))
+        .find(&problems::ENDED, users(CertificateKind::Ended).map(node_of))
         .find(&problems::SHARED, users(CertificateKind::Shared).map(node_of))
         .find(&problems::NOT_SEEN, unknown.map(node_of))
         .find(&problems::ENROLMENT_FAILS, failing(false))

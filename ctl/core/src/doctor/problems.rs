@@ -132,6 +132,10 @@ checks! {
         REVOKED: Warning, "nodes are revoked",
             "Nodes are revoked, so their new pods get no addresses.",
             "docs/operate/certificates.md#a-node-key-was-stolen";
+        ENDED: Warning, "nodes must enrol again",
+            "Nodes must enrol again, and their new pods get no addresses until then. Outside Kubernetes, give each a token \
+             from `quoratectl node invite`.",
+            "docs/operate/enrolment.md#invite-a-node";
         SHARED: Note, "nodes share one",
             "Nodes use the shared certificate, with which each can act for all.",
             "docs/operate/enrolment.md#move-from-the-shared-certificate";

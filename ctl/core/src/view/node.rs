@@ -52,7 +52,7 @@ pub struct Node {
     /// Version of the plugin or agent that called last. Null if it has not called since the leader was elected.
     pub version: Option<String>,
     last_contact: Option<String>,
-    /// The certificate of that call: `shared`, `provided`, `enrolled` or `revoked`. Null if it is unknown.
+    /// The certificate of that call: `shared`, `provided`, `enrolled`, `revoked` or `ended`. Null if it is unknown.
     pub certificate: Option<&'static str>,
     #[serde(skip)]
     last_contact_ms: u64,
@@ -69,6 +69,7 @@ impl From<v1::NodeInfo> for Node {
             v1::CertificateKind::Provided => Some("provided"),
             v1::CertificateKind::Enrolled => Some("enrolled"),
             v1::CertificateKind::Revoked => Some("revoked"),
+            v1::CertificateKind::Ended => Some("ended"),
         };
         let node = info.node.unwrap_or_default();
         let machine = |machine: v1::NodeMachine| Machine {

@@ -21,7 +21,8 @@ use crate::verb::Verb;
 const INIT_HELP: &str = "\
 Create a certificate authority and the certificates of a cluster
 
-Creates a certificate for each replica, one that all nodes share, one for an admin and one for a viewer. \
+Creates a certificate for each replica, one for an admin and one for a viewer. With ca-nodes.crt and ca-nodes.key, the \
+replicas give each node its own. Nodes that cannot enrol share node.crt. \
 A URI in the certificate says who its holder is:
 
   quorate://peer/NAME    the replica of that name
@@ -30,8 +31,8 @@ A URI in the certificate says who its holder is:
   quorate://viewer/NAME  may only read
 
 Clients expect the certificate of a replica at the endpoint of its name. Host names are not checked. A holder of \
-the shared node certificate can act for every node. With --enrolment there is none: it creates ca-nodes.crt and ca-nodes.key, with \
-which the replicas give each node its own.
+the shared node certificate can act for every node. So the replicas revoke it once all nodes have enrolled, and with \
+--enrolment it is not made at all.
 
 Keep ca.key off the cluster: it signs certificates for any role, and only certs issue and certs renew need it. The folder gets \
 mode 0700, each file in it 0600.
@@ -65,7 +66,7 @@ pub(crate) struct Init {
     /// replaced
     #[arg(long)]
     force: bool,
-    /// Create an authority for nodes in place of the shared node certificate
+    /// All nodes will enrol, so make no shared node certificate
     #[arg(long)]
     enrolment: bool,
     /// Write secrets.yaml too, as certs secrets does
@@ -93,9 +94,12 @@ impl Verb for Init {
 
         let folder = Folder::make(&self.dir)?;
         warn_if_open(&folder)?;
-        let authorities =
-            || [AUTHORITY].into_iter().chain(self.enrolment.then_some(NODE_AUTHORITY));
-        let stems = || authorities().map(str::to_owned).chain(holders.iter().map(certs::stem));
+        let stems = || {
+            [AUTHORITY, NODE_AUTHORITY]
+                .map(str::to_owned)
+                .into_iter()
+                .chain(holders.iter().map(certs::stem))
+        };
         if !self.force {
             must_have_no_authority(&folder)?;
             let mut names: Vec<String> =
@@ -107,9 +111,7 @@ impl Verb for Init {
         }
         let (authority, made) = Authority::new()?;
         write(&folder, AUTHORITY, &made, self.force)?;
-        if self.enrolment {
-            write(&folder, NODE_AUTHORITY, &Authority::for_nodes()?, self.force)?;
-        }
+        write(&folder, NODE_AUTHORITY, &Authority::for_nodes()?, self.force)?;
         for holder in &holders {
             let issued = authority.issue(holder, &dns_of(holder, &self.dns), self.days)?;
             write(&folder, &certs::stem(holder), &issued, self.force)?;
@@ -142,24 +144,16 @@ fn warn_if_open(folder: &Folder) -> certs::Result<()> {
 fn next_steps(folder: &Folder, replica: &Identity, init: &Init) {
     let dir = folder.path().display();
     let name = replica.name();
-    let nodes = if init.enrolment {
-        format!(
-            "Add --node-ca-cert {dir}/ca-nodes.crt --node-ca-key {dir}/ca-nodes.key there. \
-             Give each node's agent ca.crt and a token from `quoratectl node invite`."
-        )
-    } else {
-        "Give each node's agent ca.crt, node.crt and node.key.".to_owned()
-    };
     if init.kubernetes {
         print_note(&format!("Next: kubectl apply --server-side -f {dir}/{SECRETS}"));
     } else {
         for line in [
-            "Next, give each replica ca.crt and its own two files:".to_owned(),
+            "Next, give each replica ca.crt, its own two files, and those of ca-nodes:".to_owned(),
             format!(
                 "  quorate-server --name {name} --tls-ca {dir}/ca.crt --tls-cert {dir}/{name}.crt \
-                 --tls-key {dir}/{name}.key ..."
+                 --tls-key {dir}/{name}.key --node-ca-cert {dir}/ca-nodes.crt --node-ca-key {dir}/ca-nodes.key ..."
             ),
-            format!("{nodes} For quoratectl:"),
+            "Give each node's agent ca.crt and a token from `quoratectl node invite`. For quoratectl:".to_owned(),
             format!(
                 "  export QUORATE_TLS_CA={dir}/ca.crt QUORATE_TLS_CERT={dir}/admin.crt \
                  QUORATE_TLS_KEY={dir}/admin.key"

@@ -15,3 +15,4 @@ mod pools;
 mod recovery;
 mod reservations;
 mod running_pods;
+pub(super) mod shared_certificate;

@@ -93,23 +93,23 @@ impl Handler for v1::ListAgentsRequest {
 }
 
 /// The certificate that a node uses, as far as this replica knows.
-fn certificate<RT: Runtime>(edge: &Edge<RT>, node: &NodeKey) -> v1::CertificateKind {
-    let has_enrolled = || {
-        edge.replica
-            .machine
-            .read(|state| state.enrolment(node).is_some_and(|one| one.current.is_some()))
-    };
+pub(super) fn certificate<RT: Runtime>(edge: &Edge<RT>, node: &NodeKey) -> v1::CertificateKind {
+    // `None` if it has never enrolled, or is retired.
+    let has_current = edge.replica.machine.read(|state| {
+        let enrolment = state.enrolment(node).filter(|it| it.serial > 0 && !it.retired);
+        enrolment.map(|it| it.current.is_some())
+    });
     let seen = edge.contacts.of(node).certificate;
     let by_name = || Identity::of_node(&node.cluster, &node.name).ok().map(Credential::from);
     if seen.clone().or_else(by_name).is_some_and(|it| edge.access.is_revoked(&it)) {
         return v1::CertificateKind::Revoked;
     }
-    match seen {
-        Some(it) if it.enrolled.is_some() => v1::CertificateKind::Enrolled,
-        Some(it) if it.identity.is_shared() => v1::CertificateKind::Shared,
-        Some(_) => v1::CertificateKind::Provided,
-        None if has_enrolled() => v1::CertificateKind::Enrolled,
-        None => v1::CertificateKind::Unspecified,
+    match (seen, has_current) {
+        (Some(it), _) if it.identity.is_shared() => v1::CertificateKind::Shared,
+        (Some(it), _) if it.enrolled.is_none() => v1::CertificateKind::Provided,
+        (_, Some(false)) => v1::CertificateKind::Ended,
+        (Some(_), _) | (None, Some(true)) => v1::CertificateKind::Enrolled,
+        (None, None) => v1::CertificateKind::Unspecified,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Real agents and plugins with certificates from enrolment.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quorate_proto::v1;
@@ -8,6 +9,7 @@ use quorate_testbed::applicant::Applicant;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::kubernetes::tokens::TokenSigner;
 use quorate_testbed::plugin::Call;
+use quorate_testbed::requests::{allocate, attachment};
 use quorate_testbed::wait::{until, until_contains, until_true};
 use quorate_testbed::worker::Worker;
 use quorate_testbed::{allocated, http};
@@ -185,7 +187,7 @@ async fn a_node_whose_certificate_has_expired_comes_back_and_loses_no_release() 
     gets_an_address(&worker, "web").await?;
     worker.agent.kill()?;
     until("its end", PATIENCE, async || {
-        refused(worker.plugin.add("web"), "agent must get a new certificate")
+        refused(worker.plugin.add("web"), "this node's certificate has expired")
     })
     .await?;
     ensure!(worker.plugin.run(Call::new("ADD", "late"))?.error_code()? == 11);
@@ -216,6 +218,25 @@ async fn an_agent_waits_for_its_cluster_and_enrols_again_after_a_revocation() ->
     ensure!(doctor.contains("Nodes are revoked"), "{doctor}");
     cluster.ctl_line("certs revoke --undo node/local/a")?;
     gets_an_address(&worker, "db").await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_asks_for_a_new_token_after_a_revocation_is_undone() -> Result<()> {
+    let cluster = start(1, 3_600).await?;
+    let worker = Worker::start_with(&cluster, "a", RANGE, flags([cluster.invite("a")?])).await?;
+    gets_an_address(&worker, "web").await?;
+    cluster.ctl_line("certs revoke node/local/a")?;
+    cluster.ctl_line("certs revoke --undo node/local/a")?;
+    let asks = || {
+        let report = cluster.ctl_command().arg("doctor").output()?.stdout;
+        anyhow::Ok(String::from_utf8(report)?.contains("nodes must enrol again"))
+    };
+    ensure!(asks()?);
+    // This replaces the agent's token file.
+    cluster.invite("a")?;
+    gets_an_address(&worker, "db").await?;
+    ensure!(!asks()?);
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -270,6 +291,40 @@ async fn a_node_moves_over_from_the_shared_certificate_without_a_failed_add() ->
         "--refuse has node/*",
     )?;
     worker.plugin.add("last").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_shared_certificate_ends_once_all_nodes_with_addresses_have_enrolled() -> Result<()> {
+    const SETTING: &str = "--end-shared-certificate-s";
+    let mut cluster = start(1, 3_600).await?;
+    let signer = super::support::register(&cluster, "local").await?;
+    let shared = super::connect(cluster.endpoints(), &cluster.authority()?.files("node"))?;
+    let add = async |node, pod| {
+        shared.allocate(allocate(&attachment(node, "blue", pod), "blue"), PATIENCE).await
+    };
+    let [a, b] = ["a", "b"].map(|name| Applicant::new(&cluster, "local", name));
+    a?.enrol(&signer.token("a")).await?;
+    add("b", "old").await?;
+
+    // The new leader has not heard b, which may still need the certificate.
+    cluster.restart_with(0, SETTING, "1")?;
+    cluster.ready().await?;
+    let is_revoked =
+        |cluster: &Cluster| anyhow::Ok(cluster.ctl_line("certs revoked")?.contains("node/*"));
+    let early = until("an early end", Duration::from_secs(4), async || {
+        ensure!(is_revoked(&cluster)?);
+        Ok(())
+    });
+    ensure!(early.await.is_err(), "it has ended before b has enrolled");
+
+    b?.enrol(&signer.token("b")).await?;
+    until_true("the shared certificate to end", async || is_revoked(&cluster)).await?;
+    refused(add("c", "stolen").await, "the shared certificate node/* is revoked")?;
+
+    cluster.restart_with(0, SETTING, "0")?;
+    until("the shared certificate to work again", PATIENCE, async || add("c", "new").await)
+        .await
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

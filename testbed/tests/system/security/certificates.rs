@@ -286,6 +286,13 @@ async fn the_advice_of_doctor_ends_an_outage_by_expired_certificates() -> Result
         || anyhow::Ok(String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?);
     let finding = "renewed files to their machines.\n  - quorate-0\n  run: quoratectl certs renew";
     until_contains(finding, async || doctor()).await?;
+    let plugin = cluster.node("a")?.plugin(cluster.binaries().plugin(), "blue", "10.2.0.0/24")?;
+    let advice = "a certificate has expired: run `quoratectl certs renew`";
+    until("the plugin's advice", PATIENCE, async || {
+        super::support::refused(plugin.add("web"), advice)
+    })
+    .await?;
     cluster.ctl_line(&format!("certs renew --days 100 --dir {}", folder.display()))?;
+    until("an address", PATIENCE, async || plugin.add("web")).await?;
     until_contains("the first expires in 99d", async || doctor()).await
 }
