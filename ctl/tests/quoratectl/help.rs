@@ -1,6 +1,6 @@
 //! The help of every command, and the commands that messages of the whole project advise.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::fake::quoratectl;
@@ -60,7 +60,7 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 
 /// Messages name commands as `quoratectl NOUN VERB --flag`, in backticks.
 #[tokio::test]
-async fn commands_that_messages_advise_exist() {
+async fn commands_that_messages_advise_exist_and_are_followed_by_a_test() {
     let all = help_of_all().await;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = Vec::new();
@@ -69,13 +69,15 @@ async fn commands_that_messages_advise_exist() {
     {
         sources(&root.join(folder), &mut files);
     }
-    let mut count = 0;
+    let cases =
+        std::fs::read_to_string(root.join("testbed/tests/system/advice/cases.yaml")).unwrap();
+    let (mut count, mut untested) = (0, BTreeSet::new());
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
         // Texts that go on in the next line of the source.
         let text = text.split("\\\n").map(str::trim_start).collect::<String>();
-        for advice in text.split("`quoratectl ").skip(1) {
-            let advice = advice.split('`').next().unwrap();
+        for (at, start) in text.match_indices("`quoratectl ") {
+            let advice = text[at + start.len()..].split('`').next().unwrap();
             let mut command = String::new();
             for word in advice.split_whitespace() {
                 // Stands for any words, as in the first line of a module.
@@ -96,6 +98,16 @@ async fn commands_that_messages_advise_exist() {
                 }
             }
             count += 1;
+            let line = text[..at].rsplit('\n').next().unwrap().trim_start();
+            let is_message =
+                !line.starts_with("//") && file.extension().is_some_and(|it| it == "rs");
+            // As the beginning of an advice, a key or an item of a list.
+            let is_listed = ["[", "\n  ", "- "]
+                .iter()
+                .any(|it| cases.contains(&format!("{it}quoratectl {command}")));
+            if is_message && !is_listed {
+                untested.insert(command);
+            }
         }
         for page in text.split("docs/operate/").skip(1) {
             let page = page.split(".md").next().unwrap();
@@ -104,4 +116,5 @@ async fn commands_that_messages_advise_exist() {
         }
     }
     assert!(count > 30, "{count}");
+    assert!(untested.is_empty(), "add these to the cases of advice: {untested:?}");
 }

@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
 
+mod advice;
 mod api;
 mod compatibility;
 mod controller;

@@ -163,7 +163,8 @@ impl Shortage {
                  {machine_id}` releases the {held} that it has"
             ),
             Shortage::Bounds(pool) => format!(
-                "`quoratectl pool update {}{} --first '' --last '' --exclude ''` makes it use all of it",
+                "If no device has the other addresses, run `quoratectl pool update {}{} --first '' --last '' --exclude ''`, or \
+                 remove these keys from its file or object if it has one",
                 pool.name,
                 option_of_space(&pool.space)
             ),
