@@ -131,8 +131,8 @@ fn steady(text: &str, dir: &str) -> String {
             word => word.to_owned(),
         });
         let mut words = words.collect::<Vec<_>>();
-        if words.get(1).is_some_and(|word| word == "authority:") {
-            words[4] = "MARK".to_owned();
+        if let Some(at) = words.iter().position(|word| word == "CA") {
+            words[at + 1] = "MARK".to_owned();
         }
         words.join(" ")
     };

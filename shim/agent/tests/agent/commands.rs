@@ -250,6 +250,7 @@ fn a_dry_run_writes_nothing_on_the_node() {
     let server = Server::start();
     let node = Node::new();
     node.install(&server);
+    std::fs::remove_dir_all(node.path("state")).unwrap();
     let mut command = node.command("reconcile");
     command.args(["--dry-run", "-o", "json"]);
     let output = command.output().unwrap();
