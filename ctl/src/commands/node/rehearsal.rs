@@ -1,4 +1,4 @@
-//! Nobody should confirm that a node is dead, only to read that it is alive.
+//! Checks that a node runs no pods, before the operator is asked to confirm that it is dead.
 
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
