@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quorate_testbed::cluster::Cluster;
-use quorate_testbed::latency::{Summary, ms, summary};
+use quorate_testbed::latency::{Summary, summary};
 use quorate_testbed::plugin::{Call, Node, Plugin};
 use quorate_testbed::program::check_interrupted;
 use quorate_testbed::worker::Namespace;
@@ -35,7 +35,7 @@ pub(super) struct Macvlan {
 #[derive(Clone, Debug, Serialize)]
 struct Row {
     add: Summary,
-    /// Of `macvlan` and the IPAM plugin together.
+    /// The median, of `macvlan` and the IPAM plugin together. In a mean, one slow ADD would hide a tenth of a probe's time.
     cpu_ms: f64,
 }
 
@@ -115,7 +115,7 @@ fn network(node: &Node, name: &str, ipam: Value) -> Result<Plugin> {
 impl Row {
     /// Each ADD has its time, and its processor time.
     fn of(adds: &[(Duration, Duration)]) -> Row {
-        let cpu_ms = ms(adds.iter().map(|(_, cpu)| *cpu).sum()) / adds.len() as f64;
+        let cpu_ms = summary(adds.iter().map(|(_, cpu)| *cpu)).p50_ms;
         Row { add: summary(adds.iter().map(|(time, _)| *time)), cpu_ms }
     }
 }
