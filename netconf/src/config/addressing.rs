@@ -64,6 +64,8 @@ pub struct Addressing {
     pub routes: Vec<Route>,
     /// `dns`.
     pub dns: Dns,
+    /// The addresses in it, and in the `dns` of the main plugin.
+    pub name_servers: Vec<IpAddr>,
     /// Addresses that stored pools must not assign.
     pub exclude: Vec<IpNet>,
     /// `isGateway` or `isDefaultGateway` of the bridge plugin.
@@ -103,7 +105,6 @@ impl Addressing {
 
     /// The request of an ADD, without what the node adds to it.
     pub fn request(&self, args: Args) -> v1::AllocateRequest {
-        let name_servers = self.dns.nameservers.iter().filter_map(|text| parse_ip(text));
         // A configured gateway is for one family, and a second slot may have the other.
         let may_lack_gateway = self.gateway.is_none() || self.slots.len() > 1;
         v1::AllocateRequest {
@@ -120,7 +121,12 @@ impl Addressing {
             bridge_is_gateway: self.bridge_is_gateway && may_lack_gateway,
             routers: self.routers().iter().take(MAX_LIST).map(ToString::to_string).collect(),
             exclude: self.exclude.iter().map(ToString::to_string).collect(),
-            name_servers: name_servers.take(MAX_LIST).map(|ip| ip.to_string()).collect(),
+            name_servers: self
+                .name_servers
+                .iter()
+                .take(MAX_LIST)
+                .map(ToString::to_string)
+                .collect(),
             ..v1::AllocateRequest::default()
         }
     }
@@ -148,11 +154,10 @@ impl Addressing {
         let rules = rules(ipam, &mut slots);
         slots.context.rules = rules;
         let space = space(ipam, &mut slots);
-        let by_convention =
-            top.get("args").and_then(|args| args.get("cni")?.get("routes")).cloned();
         let runtime = top.object("runtimeConfig");
         let mut runtime = slots.keep(runtime);
-        let mut of_pod = slots.keep(top.object("args").and_then(|mut args| args.object("cni")));
+        let mut arguments = slots.keep(top.object("args"));
+        let mut of_pod = slots.keep(arguments.object("cni"));
         let requested = requested::ips(&mut of_pod, &mut runtime, args, &mut slots.remarks);
         let Requested { ips: requested, by_args } = slots.keep(requested);
         let identity = identity::read(ipam, &mut of_pod, &mut slots.remarks);
@@ -176,8 +181,8 @@ impl Addressing {
         let dns = result_fields::dns(ipam, &mut slots.remarks);
         let (fixed, routes, dns) = (slots.keep(fixed), slots.keep(routes), slots.keep(dns));
         reserved.fixed(&fixed);
-        reserved.stray_routes("args.cni.routes", by_convention.as_ref(), &mut slots.remarks);
-        reserved.stray_routes("runtimeConfig.routes", runtime.get("routes"), &mut slots.remarks);
+        reserved.stray_routes(&mut of_pod, &mut slots.remarks);
+        reserved.stray_routes(&mut runtime, &mut slots.remarks);
         reserved.settle(&mut slots, &requested, ipam);
         let mut addressing = Addressing {
             space,
@@ -190,6 +195,7 @@ impl Addressing {
             fixed,
             gateway,
             routes,
+            name_servers: result_fields::name_servers(&dns, top),
             dns,
             slots: slots.slots.iter().map(|slot| slot.to_wire(rules)).collect(),
         };
@@ -200,7 +206,9 @@ impl Addressing {
         let (pod, shares) = (&args.pod_name, addressing.live_migration);
         slots.remarks.extend(identity::migration_warning(pod, &addressing.identity, shares));
         slots.remarks.extend(addressing.probe.warning(top, *add_timeout));
-        ignored_keys::misplaced(top, &mut slots.remarks);
+        for other in [&*top, &runtime, &arguments, &of_pod] {
+            ignored_keys::misplaced(other, &mut slots.remarks);
+        }
         unknown(ipam, strict, &mut slots);
         if slots.errors.is_empty() {
             slots.keep(check(&addressing));

@@ -195,7 +195,7 @@ impl Fields {
                 field: self.name(&cut(&key)),
                 value: cut(&value.to_string()),
                 concerns_addresses: !is_empty(&value)
-                    && ignored_keys::concerns_addresses(meant, &value),
+                    && ignored_keys::concerns_addresses(&key, meant, &value),
                 meant: meant.map(str::to_owned),
             }
         };

@@ -6,7 +6,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_text::bounded;
+use quorate_text::{bounded, encoding};
 use serde_json::Value;
 
 use super::error::{Error, cut_path};
@@ -62,7 +62,11 @@ fn filled_from(
         Err(error) if is_missing(&error) => return Ok(false),
         Err(error) => return unusable(format!("cannot be read ({error})")),
     };
-    match serde_json::from_slice(&bytes) {
+    let text = match encoding::text(&bytes) {
+        Ok(text) => text,
+        Err(error) => return unusable(format!("cannot be read ({error})")),
+    };
+    match serde_json::from_str(&text) {
         Ok(Value::Object(mut file)) => {
             file.retain(|key, _| !key.eq_ignore_ascii_case(IGNORED));
             let filled = ipam.fill(file);

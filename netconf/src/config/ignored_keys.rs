@@ -43,7 +43,8 @@ const NEEDS_SUBNET: &str =
 pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
     for (key, why) in OF_OTHER_PLUGINS {
         let field = ipam.name(key);
-        if ipam.take(key).is_some() {
+        if let Some(value) = ipam.take(key) {
+            Fields::of(&field, value).iter().for_each(|inner| misplaced(inner, remarks));
             // The value is not shown, because it may be a password.
             remarks.push(Remark::note(field, why));
         }
@@ -52,7 +53,7 @@ pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
 }
 
 /// Keys of `ipam` that choose addresses, gateways or routes.
-const OF_ADDRESSES: [&str; 15] = [
+const OF_ADDRESSES: [&str; 16] = [
     "range",
     "range_start",
     "range_end",
@@ -68,15 +69,16 @@ const OF_ADDRESSES: [&str; 15] = [
     "addresses",
     "space",
     "network_name",
+    "configuration_path",
 ];
 /// Keys of a route that decide where packets go.
 const OF_ROUTE: [&str; 5] = ["dst", "gw", "priority", "table", "scope"];
 /// Other keys that only exist in the `ipam` section.
 const OF_SECTION: [&str; 3] = ["identity", "liveMigration", "probe"];
 
-/// Whether an unknown key seems to be about addresses, gateways or routes: by the key that it resembles, or by its value.
-pub(super) fn concerns_addresses(meant: Option<&str>, value: &Value) -> bool {
-    meant.is_some_and(|key| OF_ADDRESSES.contains(&key) || OF_ROUTE.contains(&key))
+/// Whether an unknown key seems to be about addresses, gateways or routes: by the key that it is or resembles, or by its value.
+pub(super) fn concerns_addresses(key: &str, meant: Option<&str>, value: &Value) -> bool {
+    meant.into_iter().chain([key]).any(|key| OF_ADDRESSES.contains(&key) || OF_ROUTE.contains(&key))
         || has_address(value)
 }
 
@@ -92,20 +94,28 @@ fn has_address(value: &Value) -> bool {
     }
 }
 
-/// Reports keys that are beside the `ipam` section instead of in it. The main plugin has keys of its own there, so a
-/// similar key counts only if it has an address.
-pub fn misplaced(top: &Fields, remarks: &mut Vec<Remark>) {
-    let text = "is beside ipam, where it has no effect: move it into ipam";
-    for (key, value) in top.entries().filter(|(_, value)| !is_empty(value)) {
+/// Reports keys of the `ipam` section that are in another object. Other plugins have keys of their own there, so a similar key
+/// counts only if it has an address.
+pub fn misplaced(other: &Fields, remarks: &mut Vec<Remark>) {
+    let text = "has no effect in this place: move it into ipam";
+    for (key, value) in other.entries().filter(|(_, value)| !is_empty(value)) {
         let is_among = |keys: &[&str]| keys.iter().any(|it| it.eq_ignore_ascii_case(key));
+        let ineffective = |text: &str| Remark::ineffective(other.name(&cut(key)), text).of(value);
         if is_among(&OF_SECTION) {
-            remarks.push(Remark::warning(key, text).of(value));
+            remarks.push(Remark::warning(other.name(key), text).of(value));
         } else if is_among(&OF_ADDRESSES) {
-            remarks.push(Remark::ineffective(key, text).of(value));
+            remarks.push(ineffective(text));
+        } else if is_among(&["ipam"]) && has_address(value) {
+            remarks.push(ineffective(
+                "has no effect: move its keys into the plugin's one ipam section",
+            ));
+        } else if is_among(&["ip", "ips"]) && has_address(value) {
+            remarks
+                .push(ineffective("has no effect: ask for addresses with the list args.cni.ips"));
         } else if let Some(meant) = spelling::meant(key, OF_ADDRESSES)
             && has_address(value)
         {
-            remarks.push(Remark::ineffective(cut(key), format!("{text} as {meant:?}")).of(value));
+            remarks.push(ineffective(&format!("{text} as {meant:?}")));
         }
     }
 }

@@ -23,6 +23,10 @@ pub(super) fn narrow(slots: &mut Slots, of_pod: &mut Fields) -> Result<(), Error
             .remarks
             .extend(of_pod.take(key).map(|value| Remark::ineffective(field, text).of(value)));
     }
+    if let Some(value) = of_pod.take("pool") {
+        let text = "has no effect: choose pools with the list args.cni.pools";
+        slots.remarks.push(Remark::ineffective(of_pod.name("pool"), text).of(value));
+    }
     let field = of_pod.name("pools");
     let offered: Vec<_> =
         slots.slots.iter().flat_map(|slot| &slot.choices).filter_map(name).collect();

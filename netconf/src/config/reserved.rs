@@ -73,17 +73,11 @@ impl Reserved {
     }
 
     /// Adds the next hops of routes in a place where they have no effect, and warns of that.
-    pub(super) fn stray_routes(
-        &mut self,
-        field: &str,
-        value: Option<&Value>,
-        remarks: &mut Vec<Remark>,
-    ) {
-        self.routes(field, value);
-        if value.is_some() {
-            let text = "has no effect: move the routes into ipam";
-            remarks.push(Remark::warning(field, text));
-        }
+    pub(super) fn stray_routes(&mut self, place: &mut Fields, remarks: &mut Vec<Remark>) {
+        let Some(routes) = place.take("routes") else { return };
+        self.routes(&place.name("routes"), Some(&routes));
+        let text = "has no effect: move the routes into ipam";
+        remarks.push(Remark::warning(place.name("routes"), text));
     }
 
     /// Adds static addresses and their gateways.

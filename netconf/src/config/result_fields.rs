@@ -1,9 +1,10 @@
 //! Keys that are copied into the result of an ADD: routes, DNS, static addresses.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use quorate_text::bounded;
+use serde_json::Value;
 
 use super::error::Error;
 use super::fields::{Fields, objects};
@@ -85,13 +86,28 @@ pub fn dns(ipam: &mut Fields, remarks: &mut Vec<Remark>) -> Result<Dns, Error> {
     }
 }
 
+/// The addresses of these name servers, and of those that the main plugin names in `top`. People also write them with a port,
+/// or several in one text.
+pub fn name_servers(dns: &Dns, top: &Fields) -> Vec<IpAddr> {
+    let beside = top.get("dns").and_then(|dns| dns.get("nameservers")?.as_array());
+    let beside = beside.into_iter().flatten().filter_map(Value::as_str);
+    let words = dns
+        .nameservers
+        .iter()
+        .map(String::as_str)
+        .chain(beside)
+        .flat_map(|it| it.split([',', ' ']));
+    let with_port = |word: &str| word.parse().ok().map(|it: SocketAddr| it.ip());
+    words.filter_map(|word| address::parse_ip(word).or_else(|| with_port(word))).collect()
+}
+
 fn resolv_conf(field: &str, path: &str) -> Result<Dns, Error> {
     let text = bounded::read(Path::new(path), MAX_RESOLV_CONF_BYTES).map_err(|error| {
         let problem = format!("cannot be read ({error}): create it, or remove the key");
         Error::invalid(field, path, problem)
     })?;
     let mut dns = Dns::default();
-    for line in String::from_utf8_lossy(&text).lines() {
+    for line in String::from_utf8_lossy(&text).trim_start_matches('\u{feff}').lines() {
         let mut words = line.split_whitespace();
         let Some(keyword) = words.next().filter(|word| !word.starts_with(['#', ';'])) else {
             continue;

@@ -1,11 +1,12 @@
 //! Finds the known key or name that was probably meant by an unknown one.
 
 /// Names in other tools, and the key that has this meaning here.
-const OTHER_NAMES: [(&str, &str); 11] = [
+const OTHER_NAMES: [(&str, &str); 12] = [
     ("cidr", "range"),
     ("dest", "dst"),
     ("destination", "dst"),
     ("gateway", "gw"),
+    ("gw", "gateway"),
     ("metric", "priority"),
     ("nexthop", "gw"),
     ("omitranges", "exclude"),

@@ -19,7 +19,10 @@ const KEPT: &str = "10.5.0.7";
 fn notations() -> [(Value, &'static [&'static str]); 5] {
     let (range, subnet) = (json!({"range": "10.5.0.0/24"}), json!({"subnet": "10.5.0.0/24"}));
     [
-        (range.clone(), &["", "/ipam"]),
+        (
+            json!({"range": "10.5.0.0/24", "kubernetes": {}}),
+            &["", "/ipam", "/ipam/kubernetes", "/args", "/args/cni", "/runtimeConfig"],
+        ),
         (json!({"range": "10.5.0.1-10.5.0.200/24"}), &["", "/ipam"]),
         (subnet.clone(), &["", "/ipam"]),
         (json!({"ipRanges": [range]}), &["", "/ipam", "/ipam/ipRanges/0"]),
@@ -67,7 +70,8 @@ fn add(config: &Value) -> Result<Addressing, Error> {
 }
 
 fn network(ipam: &Value) -> Value {
-    json!({"cniVersion": "1.0.0", "name": "blue", "type": "macvlan", "ipam": ipam})
+    json!({"cniVersion": "1.0.0", "name": "blue", "type": "macvlan", "ipam": ipam,
+        "args": {"cni": {}}, "runtimeConfig": {}})
 }
 
 fn may_assign(addressing: &Addressing, address: IpAddr) -> bool {
@@ -126,6 +130,43 @@ fn a_refusal_names_the_key_and_its_advice_works() {
         assert!(text.starts_with(start) && text.contains(r#""lenient": true"#), "{text}");
         config["ipam"]["lenient"] = json!(true);
         add(&config).unwrap();
+    }
+}
+
+#[test]
+fn other_words_for_a_gateway_a_request_or_a_section_are_refused() {
+    for (place, key, value) in [
+        ("", "gw", json!(KEPT)),
+        ("", "ips", json!([KEPT])),
+        ("", "IPAM", json!({"exclude": [KEPT]})),
+        ("/args", "ips", json!([KEPT])),
+        ("/args/cni", "ip", json!(KEPT)),
+        ("/args/cni", "pool", json!("blue")),
+        ("/ipam", "configurationPath", json!("good.conf")),
+        ("/ipam/ipRanges/0", "network_name", json!("lab")),
+    ] {
+        let mut config = network(&json!({"ipRanges": [{"range": "10.5.0.0/24"}]}));
+        config.pointer_mut(place).unwrap()[key] = value;
+        let text = add(&config).unwrap_err().to_string();
+        assert!(text.contains(&format!("{key}=")), "{text}");
+    }
+}
+
+#[test]
+fn a_name_server_is_kept_back_however_it_is_written() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("\u{feff}nameserver {KEPT}\r\n")).unwrap();
+    let dns = |text: &str| json!({"nameservers": [text]});
+    for (place, key, value) in [
+        ("", "dns", dns(KEPT)),
+        ("/ipam", "dns", dns("10.5.0.7:53")),
+        ("/ipam", "dns", dns("10.5.0.6, 10.5.0.7")),
+        ("/ipam", "resolvConf", json!(file.path())),
+    ] {
+        let mut config = network(&json!({"range": "10.5.0.0/24"}));
+        config.pointer_mut(place).unwrap()[key] = value;
+        let request = add(&config).unwrap().request(Args::default());
+        assert!(request.name_servers.contains(&KEPT.to_owned()), "{config}");
     }
 }
 

@@ -115,7 +115,7 @@ impl Source {
                          after the key and JSON in the lines below"
                     )
                 });
-                add(self, config, fault);
+                add(self, config, fault.or_else(|| super::source::repeated_key(value.as_str()?)));
             }
             Ok(other) => {
                 self.add_broken(place, format!("{field} must be an object, not {}", short(&other)));

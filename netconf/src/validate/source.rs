@@ -5,8 +5,9 @@ use quorate_text::{encoding, yaml};
 use serde_json::{Map, Value};
 
 use super::{profiles, syntax};
-use crate::config::fields::spelling_in;
-use crate::config::spelling;
+use crate::config::fields::{Fields, spelling_in};
+use crate::config::remark::Level;
+use crate::config::{ignored_keys, settings, spelling};
 
 /// IPAM plugins whose configurations can be checked.
 const UNDERSTOOD: [&str; 3] = ["quorate", "whereabouts", "host-local"];
@@ -70,6 +71,8 @@ pub fn read(bytes: &[u8]) -> Result<Source, Error> {
         source.add_broken("dra.profiles", why);
     }
     let several = documents.len() > 1;
+    let is_configuration = |it: &Value| it.get("cniVersion").or(it.get("ipam")).is_some();
+    let repeated = documents.iter().any(is_configuration).then(|| repeated_key(&source.text));
     for (position, document) in documents.into_iter().enumerate() {
         let plain = document
             .as_object()
@@ -77,11 +80,28 @@ pub fn read(bytes: &[u8]) -> Result<Source, Error> {
         let before = source.networks.len();
         let place = if several { format!("document {}", position + 1) } else { String::new() };
         source.add(&place, document);
-        for network in source.networks.iter_mut().skip(before).filter(|_| plain && !is_json) {
-            network.yaml = true;
+        for network in source.networks.iter_mut().skip(before).filter(|_| plain) {
+            network.yaml = !is_json;
+            network.fault = network.fault.take().or_else(|| repeated.clone().flatten());
         }
     }
     Ok(source)
+}
+
+/// The error for a key that a configuration has twice. The plugin cannot notice that, since it gets only one of them.
+pub(super) fn repeated_key(config: &str) -> Option<String> {
+    // A longer one is refused anyway.
+    let why = Some(config)
+        .filter(|it| it.len() <= settings::MAX_BYTES)
+        .and_then(profiles::repeated_key)?;
+    Some(format!("{why}. A container runtime keeps only the later value: join the two"))
+}
+
+/// The error for a key about addresses at the top of a list of plugins, which no plugin gets.
+fn misplaced_in_list(list: &Map<String, Value>) -> Option<String> {
+    let mut remarks = Vec::new();
+    ignored_keys::misplaced(&Fields::of("", Value::Object(list.clone())).ok()?, &mut remarks);
+    remarks.iter().find(|it| it.level == Level::Ineffective).map(ToString::to_string)
 }
 
 /// The documents, and whether they are JSON. JSON is read with the plugin's own parser, so that both accept the same.
@@ -171,6 +191,7 @@ impl Source {
             return self
                 .add_broken(place, format!("plugins must be a list, not {}", short(&plugins)));
         };
+        let fault = fault.or_else(|| misplaced_in_list(&config));
         let before = self.networks.len() + self.skipped.len();
         for (position, plugin) in plugins.into_iter().enumerate() {
             let Value::Object(mut plugin) = plugin else { continue };

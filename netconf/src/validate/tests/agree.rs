@@ -91,7 +91,7 @@ fn a_misspelled_key_reaches_whoever_looks_at_either_output() {
     assert_eq!(judge(&config.to_string(), true, true).code, 1);
     let beside = json!({"name": "n", "probe": true, "ipam": {"range": "10.0.0.0/24"}});
     let answer = judge(&beside.to_string(), false, false);
-    assert!(answer.stdout.contains("probe=true is beside ipam"), "{answer:?}");
+    assert!(answer.stdout.contains("probe=true has no effect in this place"), "{answer:?}");
 }
 
 #[test]

@@ -77,6 +77,38 @@ fn exit_codes_tell_errors_from_warnings() {
 }
 
 #[test]
+fn keys_that_never_reach_the_plugin_are_errors() {
+    let ipam = r#""type": "quorate", "range": "10.5.0.0/24""#;
+    let twice = format!(
+        r#"{{"cniVersion": "1.0.0", "name": "a", "type": "macvlan",
+            "ipam": {{{ipam}, "exclude": ["10.5.0.1/32"], "exclude": ["10.5.0.9/32"]}}}}"#
+    );
+    let definition = json!({"apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
+        "metadata": {"name": "a"}, "spec": {"config": twice}});
+    let above = format!(
+        r#"{{"cniVersion": "1.0.0", "name": "a", "exclude": ["10.5.0.1/32"],
+            "plugins": [{{"type": "macvlan", "ipam": {{{ipam}}}}}]}}"#
+    );
+    for (file, part) in [
+        (definition.to_string(), "join the two"),
+        (twice, "join the two"),
+        (above, "move it into ipam"),
+    ] {
+        let answer = judge(&file, false, false);
+        assert!(answer.code == 2 && answer.stdout.contains(part), "{answer:?}");
+    }
+}
+
+#[test]
+fn a_wrong_range_is_not_blamed_on_its_gateway() {
+    let file = network(json!({
+        "type": "quorate", "range": "10.3.0.0/24", "range_start": "10.4.0.5", "gateway": "10.3.0.1",
+    }));
+    let said = judge(&file, false, false).stdout;
+    assert!(said.contains("ipam.range_start") && !said.contains("ipam.gateway"), "{said}");
+}
+
+#[test]
 fn every_error_has_field_value_and_remedy() {
     let file = network(json!({
         "type": "quorate", "range": "10.0.0.0/24", "range_start": "10.0.1.1", "gateway": "foo",
