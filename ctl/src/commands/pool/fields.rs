@@ -145,9 +145,9 @@ impl PoolFields {
     "nothing was changed: {flag} replaces the whole list, so pods would get {lost}. Repeat the entries that should stay, \
      or add {flag} '' to drop them"
 )]
-struct Opens {
-    flag: &'static str,
-    lost: String,
+pub(super) struct Opens {
+    pub(super) flag: &'static str,
+    pub(super) lost: String,
 }
 
 impl PartError for Opens {}
@@ -223,6 +223,8 @@ mod tests {
                 "--exclude=10.0.0.0/28",
                 "--route=10.9.0.0/16,10.0.0.99",
                 "--dns-nameserver=10.0.0.53",
+                "--per-node=26",
+                "--exclude-indexes=2-5",
             ],
             flags,
         ] {
@@ -239,6 +241,8 @@ mod tests {
             ("--exclude", "10.0.0.0/29", "10.0.0.0/28", "10.0.0.0/28"),
             ("--route", "0.0.0.0/0", "10.0.0.99", "10.9.0.0/16,10.0.0.99"),
             ("--dns-nameserver", "10.0.0.54", "10.0.0.53", "10.0.0.53"),
+            ("--exclude-indexes", "9", "position 2 of each subnet", "2-5"),
+            ("--exclude-indexes", "1-4", "position 5 of each subnet", "5"),
         ] {
             let refusal = update(&[flag, value]).unwrap_err();
             assert!(refusal.contains(&format!("pods would get {lost}.")), "{refusal}");

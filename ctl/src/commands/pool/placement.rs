@@ -5,6 +5,8 @@ use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::parse::{self, OrNone, ParseError};
 use quorate_proto::v1;
 
+use super::fields::Opens;
+
 /// `None` and `[]` mean "not given"; an empty value clears the setting.
 #[derive(Args, Clone, Debug, Default, PartialEq)]
 #[command(next_help_heading = "Which pods it is for")]
@@ -58,6 +60,19 @@ fn set_list<T>(field: &mut Vec<T>, given: Vec<OrNone<T>>) {
     }
 }
 
+/// A position that only the first list has.
+fn first_dropped(before: &[v1::IndexRange], after: &[v1::IndexRange]) -> Option<u32> {
+    let has = |list: &[v1::IndexRange], index| {
+        list.iter().any(|it| (it.first..=it.last).contains(&index))
+    };
+    // A gap begins at the start of an old range, or after the end of a new one.
+    let mut starts = before
+        .iter()
+        .map(|it| it.first)
+        .chain(after.iter().filter_map(|it| it.last.checked_add(1)));
+    starts.find(|index| has(before, *index) && !has(after, *index))
+}
+
 impl PlacementFields {
     /// Applies the given settings to a pool's definition.
     pub(crate) fn apply(self, spec: &mut v1::PoolSpec) -> Result<()> {
@@ -93,7 +108,13 @@ impl PlacementFields {
             return Ok(());
         };
         per_node.gateway_index = self.gateway_index.map_or(per_node.gateway_index, |given| given.0);
+        let is_cleared = self.exclude_indexes.iter().any(|it| it.0.is_none());
+        let before = per_node.exclude.clone();
         set_list(&mut per_node.exclude, self.exclude_indexes);
+        if let Some(index) = first_dropped(&before, &per_node.exclude).filter(|_| !is_cleared) {
+            let lost = format!("position {index} of each subnet");
+            return Err(Opens { flag: "--exclude-indexes", lost }.into());
+        }
         per_node.declared_only =
             self.assign_subnets.map_or(per_node.declared_only, |assign| !assign);
         Ok(())

@@ -42,8 +42,25 @@ const LAST: &[&str] = &["last", "lastaddress", "end", "endaddress", "endip", "la
 const SPACE: &[&str] = &["space"];
 /// Columns that may be about the address space. Quorate cannot know which space they mean.
 const LIKE_SPACE: [&str; 4] = ["space", "addressspace", "networkname", "vrf"];
-/// A column with one of these words in its title may have further addresses of a device.
-const OF_ADDRESSES: [&str; 7] = ["ip", "ips", "ipv", "vip", "addr", "address", "range"];
+/// A column with one of these words in its title is about a device's network. An address in any other may be the device's own.
+const OF_NETWORK: [&str; 14] = [
+    "mask",
+    "netmask",
+    "subnet",
+    "prefix",
+    "network",
+    "cidr",
+    "broadcast",
+    "gateway",
+    "gw",
+    "router",
+    "dns",
+    "nameserver",
+    "ntp",
+    "nat",
+];
+/// Columns that may say how many addresses a row stands for.
+const LIKE_COUNT: [&str; 4] = ["count", "size", "quantity", "addresses"];
 const IDENTITY: &[&str] = &["identity", "for"];
 /// The first of these that is not empty counts.
 const NOTE: &[&str] =
@@ -80,6 +97,11 @@ pub(super) enum Problem {
          `last`. To reserve it too, give it a row of its own. Otherwise remove the column"
     )]
     MayBeAddress(u64, String),
+    #[error(
+        "line {0} has a number in the column {1:?}, which Quorate does not read. If it counts addresses, write the last of them \
+         in a column `last`. Otherwise remove the column"
+    )]
+    MayBeCount(u64, String),
     #[error(transparent)]
     Excess(#[from] Excess),
     #[error(transparent)]
@@ -210,18 +232,19 @@ impl<'a> Table<'a> {
         Ok(declared)
     }
 
-    /// The columns that are not read, although they seem to have addresses, or the space that the table lacks.
+    /// The columns that are not read, although they may have addresses, or the space that the table lacks.
     fn doubtful_columns(&self) -> Vec<(usize, Meant)> {
         let lacks = |names: &[&str]| !self.names.iter().any(|name| names.contains(&&**name));
         let meant = |name: &str, title: &str| {
             if lacks(SPACE) && spelling::meant(name, LIKE_SPACE).is_some() {
                 return Some(Meant::Space);
             }
-            let like_last = LAST.iter().copied().chain(["to", "until", "stop"]);
-            let is_last = lacks(LAST) && spelling::meant(name, like_last).is_some();
-            let mut words = title.split(|it: char| !it.is_alphabetic());
-            (is_last || words.any(|word| spelling::meant(word, OF_ADDRESSES).is_some()))
-                .then_some(Meant::Address)
+            let mut words = title.split(|it: char| !it.is_alphabetic()).map(str::to_lowercase);
+            match words.any(|word| OF_NETWORK.contains(&&*word)) {
+                true => None,
+                false if lacks(LAST) && LIKE_COUNT.contains(&name) => Some(Meant::Count),
+                false => Some(Meant::Address),
+            }
         };
         let unread = self.names.iter().enumerate().filter(|(_, name)| !is_read(name));
         unread.filter_map(|(at, name)| Some((at, meant(name, &self.header[at])?))).collect()
@@ -241,10 +264,13 @@ impl<'a> Table<'a> {
             Meant::Space if !is_default => {
                 Err(Problem::MayBeSpace(line, title(), excerpt(cell, SHOWN)))
             }
-            Meant::Address if parse::range(cell).is_ok() => {
+            Meant::Address | Meant::Count if parse::range(cell).is_ok() => {
                 Err(Problem::MayBeAddress(line, title()))
             }
-            Meant::Space | Meant::Address => Ok(()),
+            Meant::Count if cell.parse().is_ok_and(|count: u64| count > 1) => {
+                Err(Problem::MayBeCount(line, title()))
+            }
+            Meant::Space | Meant::Address | Meant::Count => Ok(()),
         }
     }
 
@@ -281,6 +307,7 @@ impl<'a> Table<'a> {
 enum Meant {
     Space,
     Address,
+    Count,
 }
 
 fn is_read(column: &str) -> bool {

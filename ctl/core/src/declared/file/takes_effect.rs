@@ -75,14 +75,14 @@ fn spreadsheet(title: &str, cell: &str) -> Option<Declared> {
 
 #[test]
 fn an_address_in_each_column_that_may_mean_one_is_sent_or_refused() {
-    let titles = "last,End IP,end address,To,until,IP 2,IPv6,IPv4 address,Secondary IP,VIP,Address (old),DHCP range";
+    let titles = "last,End IP,end address,To,until,IP 2,IPv6,IPv4 address,Secondary IP,VIP,Address (old),DHCP range,iLO,Management";
     let read = titles
         .split(',')
         .flat_map(spellings)
         .filter_map(|title| Some((spreadsheet(&title, KEPT)?, title)));
     let ignored = read.filter_map(|(declared, title)| (!is_sent(declared)).then_some(title));
-    // A single letter resembles nothing.
-    assert_eq!(Vec::from_iter(ignored), ["T", "Secondary I"]);
+    assert_eq!(Vec::from_iter(ignored), [""; 0]);
+    assert!(spreadsheet("", KEPT).is_none() && spreadsheet("Count", "8").is_none());
     assert!(is_sent(spreadsheet("End IP", KEPT).unwrap()));
 }
 
