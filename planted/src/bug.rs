@@ -151,6 +151,12 @@ pub enum Bug {
     IgnoresDoubt,
     /// A range does not leave out what a deleted pool has kept back.
     ForgetsFormerPools,
+    /// A network's exclusions have no effect on the pools that it names.
+    IgnoresExclusions,
+    /// A network may gain a router whose address a pod has.
+    TakesPodAsRouter,
+    /// The range of a lost pool assigns what that pool has excluded.
+    TrustsStandIn,
     /// The controller goes on without a node that Kubernetes calls ready.
     SkipsReadyNode,
     /// An empty replica forms a cluster of those that answer, even if they are a minority.

@@ -66,6 +66,9 @@ fn may_show(bug: Bug, plan: &Plan) -> bool {
         | Bug::KeepsAnswerOfImport
         | Bug::TrustsUnreportedNode
         | Bug::ForgetsFormerPools
+        | Bug::IgnoresExclusions
+        | Bug::TakesPodAsRouter
+        | Bug::TrustsStandIn
         | Bug::ForgetsDoubt => plan.skips_running_node,
         _ => true,
     }

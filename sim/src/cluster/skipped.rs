@@ -47,6 +47,8 @@ const REUSE_WITHIN: Duration = Duration::from_millis(500);
 const LATE_PODS: u8 = 2;
 /// A range whose lower half has the addresses of those pods.
 const RANGE_OF_LATE: &str = "10.99.0.7-10.99.0.10/24";
+/// The network of a pool that is newer than the backup.
+const NEWER: &str = "10.95.0.0/24";
 /// The address of a pod of another plugin: the first of its range while a node is unreported.
 const FOREIGN: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 99, 0, 102));
 /// How long the agent may take to import that pod.
@@ -61,10 +63,23 @@ const DOUBTED: &str = "skipped node: an ADD is refused in doubt";
 const ANSWERED: &str = "skipped node: its pod answers a probe";
 const IMPORTED: &str = "skipped node: a pod that has answered a probe is imported";
 const OUTLIVED: &str = "skipped node: networks outlive their pool";
+const ROUTER_REFUSED: &str = "skipped node: a network names a pod as its router";
+const POOL_LOST: &str = "skipped node: the range of a lost pool gets no address";
 
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 9] =
-    [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED, DOUBTED, ANSWERED, IMPORTED, OUTLIVED];
+pub(crate) const STEPS: [&str; 11] = [
+    LEADER_DIED,
+    WAITS,
+    DISPUTED,
+    UNKNOWN,
+    PROTECTED,
+    DOUBTED,
+    ANSWERED,
+    IMPORTED,
+    OUTLIVED,
+    ROUTER_REFUSED,
+    POOL_LOST,
+];
 
 /// How a pod comes back.
 #[derive(Clone, Copy)]
@@ -92,6 +107,8 @@ pub(crate) struct SkippedNode {
     /// The silent node's pods that the backup lacks.
     late: Vec<Pod>,
     rivals: Vec<Pod>,
+    /// Whether one of them has an address of [`NEWER`].
+    uses_newer_pool: bool,
     silent: Node,
     rival: Node,
 }
@@ -151,12 +168,7 @@ impl SkippedNode {
         if cluster.silent_and_rival().is_empty() {
             return Ok(None);
         }
-        let (space, name, cidr) = (SILENT.into(), SILENT.into(), "10.99.0.0/24".into());
-        let spec = v1::PoolSpec { space, name, cidr, cool_down_ms: Some(0), ..Default::default() };
-        let request = v1::CreatePoolRequest { spec: Some(spec) };
-        let create =
-            async |wire| AdminClient::new(wire).create_pool(timed(request.clone(), PATIENCE)).await;
-        cluster.repeat("create a pool", create).await?;
+        create_pool(cluster, SILENT, "10.99.0.0/24", &[]).await?;
         let [silent, rival] = [SILENT, RIVAL].map(|name| {
             let node = Node::new(cluster, Role::Scripted, node_to_wire(name), name);
             node.boot();
@@ -170,6 +182,7 @@ impl SkippedNode {
             pods: pods.collect(),
             late: Vec::new(),
             rivals: Vec::new(),
+            uses_newer_pool: false,
             silent: silent.clone(),
             rival,
         };
@@ -196,6 +209,33 @@ impl SkippedNode {
         };
         let all = join_all((0..LATE_PODS).map(|at| world::timeout(REUSE_WITHIN, start(at))));
         self.late = all.await.into_iter().flatten().flatten().collect();
+        self.uses_newer_pool =
+            world::timeout(REUSE_WITHIN, self.use_newer_pool()).await.is_ok_and(|runs| runs);
+    }
+
+    /// Creates a pool that excludes devices, and starts a pod in its range. Returns whether that runs.
+    async fn use_newer_pool(&mut self) -> bool {
+        if create_pool(&self.cluster, "newer", NEWER, &["10.95.0.0/30"]).await.is_err() {
+            return false;
+        }
+        self.try_pod(90, json!({"space": SILENT, "range": NEWER, "probe": true})).await;
+        self.newest_address().is_some()
+    }
+
+    /// The restore has lost that pool, but its range must not assign what it has excluded.
+    async fn use_lost_pool(&mut self) {
+        if self.uses_newer_pool && self.cluster.leader_knows(State::has_version_5) {
+            (1..4).for_each(|last| self.add_silent_device(&format!("10.95.0.{last}")));
+            self.try_pod(91, json!({"space": SILENT, "range": NEWER, "probe": true})).await;
+            if self.newest_address().is_none() {
+                self.cluster.record_step(POOL_LOST);
+            }
+        }
+    }
+
+    /// That of the last pod that the second node has tried.
+    fn newest_address(&self) -> Option<IpAddr> {
+        self.rivals.last()?.address
     }
 
     /// Runs beside the operator who replaces the cluster, and tries all ADDs after each step.
@@ -232,9 +272,12 @@ impl SkippedNode {
             self.start_probing_pods().await?;
         }
         self.change_space().await?;
+        self.cluster.accept_risks(|_| true).await?;
+        self.use_lost_pool().await;
         self.end_conflicts().await?;
         self.release_by_force().await?;
         self.outlive_a_pool().await?;
+        self.keep_back_from_a_pool().await?;
         if cluster.plan().probes {
             self.import_answering_pod().await?;
         }
@@ -405,20 +448,22 @@ impl SkippedNode {
         Ok(())
     }
 
-    /// A pool with a router and a printer is deleted, but networks still name it and its range.
+    /// A pool with a router, a printer and a name server is deleted, but networks still name it and its range.
     async fn outlive_a_pool(&mut self) -> Result<(), GaveUp> {
         let cluster = self.cluster.clone();
         if !cluster.leader_knows(State::has_version_5) {
             return Ok(());
         }
         let (space, name, cidr) = (SILENT.to_owned(), "former".to_owned(), "10.97.0.0/24");
-        let [router, printer, name_server] = [1, 2, 3].map(|last| format!("10.97.0.{last}"));
+        let devices = [1, 2, 3, 4].map(|last| format!("10.97.0.{last}"));
+        let [router, printer, name_server, name_server_of_pool] = devices.clone();
         let spec = v1::PoolSpec {
             space: space.clone(),
             name: name.clone(),
             cidr: cidr.into(),
-            gateway: router.clone(),
-            exclude: vec![printer.clone()],
+            gateway: router,
+            exclude: vec![printer],
+            dns: Some(v1::Dns { nameservers: vec![name_server_of_pool], ..Default::default() }),
             ..Default::default()
         };
         let create_and_delete = async |wire| {
@@ -430,15 +475,10 @@ impl SkippedNode {
             admin.delete_pool(timed(request, PATIENCE)).await
         };
         cluster.repeat("delete a pool", create_and_delete).await?;
-        for device in [router, printer, name_server.clone()] {
-            cluster.record(RunEvent::PodUses {
-                pod: format!("the device at {device}"),
-                address: Some(device),
-            });
-        }
+        devices.iter().for_each(|it| self.add_silent_device(it));
         let dns = json!({"nameservers": [name_server]});
         // Only the last address is free, so the second pod must get none.
-        let range = "10.97.0.1-10.97.0.4/24";
+        let range = "10.97.0.1-10.97.0.5/24";
         for at in [70, 71] {
             self.try_pod(at, json!({"space": SILENT, "range": range, "dns": dns, "probe": true}))
                 .await;
@@ -448,10 +488,43 @@ impl SkippedNode {
             json!({"space": SILENT, "pools": [[name, cidr]], "dns": dns, "probe": true}),
         )
         .await;
-        if self.rivals.last().is_some_and(|pod| pod.address.is_some()) {
+        if self.newest_address().is_some() {
             cluster.record_step(OUTLIVED);
         }
         Ok(())
+    }
+
+    /// A network excludes devices from the pool that it names. Then it gains a router whose address one of its pods has.
+    async fn keep_back_from_a_pool(&mut self) -> Result<(), GaveUp> {
+        if !self.cluster.leader_knows(State::has_version_5) {
+            return Ok(());
+        }
+        create_pool(&self.cluster, "lab", "10.96.0.0/29", &[]).await?;
+        let devices = [1, 2, 3, 5].map(|last| format!("10.96.0.{last}"));
+        devices.iter().for_each(|it| self.add_silent_device(it));
+        let ipam = json!({"space": SILENT, "pools": ["lab"], "exclude": devices, "probe": true});
+        self.try_pod(80, ipam.clone()).await;
+        if let Some(taken) = self.newest_address() {
+            let mut routed = ipam.clone();
+            routed["routes"] = json!([{"dst": "0.0.0.0/0", "gw": taken.to_string()}]);
+            self.try_pod(81, routed).await;
+            match self.newest_address() {
+                // That pod takes the address for its router's.
+                Some(_) => self.add_silent_device(&taken.to_string()),
+                None => self.cluster.record_step(ROUTER_REFUSED),
+            }
+        }
+        // Only two addresses are not excluded, so one of these pods must get none.
+        for at in [82, 83] {
+            self.try_pod(at, ipam.clone()).await;
+        }
+        Ok(())
+    }
+
+    /// Tells the judge of a device that answers no probe.
+    fn add_silent_device(&self, address: &str) {
+        let pod = format!("the device at {address}");
+        self.cluster.record(RunEvent::PodUses { pod, address: Some(address.to_owned()) });
     }
 
     /// Ends the pods of the second node. Every pod of the silent node must run then, with nothing to clean up.
@@ -470,6 +543,23 @@ impl SkippedNode {
             Err(GaveUp { doing: "end the conflicts", tries: 1, last })
         })
     }
+}
+
+/// Creates a pool without a cool-down in the space of these nodes.
+async fn create_pool(
+    cluster: &Cluster,
+    name: &str,
+    cidr: &str,
+    exclude: &[&str],
+) -> Result<(), GaveUp> {
+    let exclude = exclude.iter().map(ToString::to_string).collect();
+    let (space, name, cidr) = (SILENT.into(), name.into(), cidr.into());
+    let spec =
+        v1::PoolSpec { space, name, cidr, exclude, cool_down_ms: Some(0), ..Default::default() };
+    let request = v1::CreatePoolRequest { spec: Some(spec) };
+    let create =
+        async |wire| AdminClient::new(wire).create_pool(timed(request.clone(), PATIENCE)).await;
+    cluster.repeat("create a pool", create).await.map(drop)
 }
 
 /// Starts the agent of a node, and waits for its next report.

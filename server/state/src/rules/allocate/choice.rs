@@ -111,28 +111,6 @@ impl State {
         request.routers.iter().copied().chain(bridges).collect()
     }
 
-    /// The name servers that a request or one of its pools names.
-    pub(crate) fn name_servers_of(
-        &self,
-        request: &Allocate,
-        slots: &[Vec<Choice>],
-    ) -> BTreeSet<IpAddr> {
-        if !self.has_version_5() {
-            return BTreeSet::new();
-        }
-        let pool = |choice: &'_ Choice| {
-            choice.new_subnet.clone().or_else(|| self.pool(&choice.pool).cloned())
-        };
-        let mut all = BTreeSet::from_iter(request.name_servers.iter().copied());
-        for own in slots.iter().flatten().filter_map(pool) {
-            let both = self.parent_of(&own.spec).into_iter().chain([&own]);
-            all.extend(
-                both.flat_map(|it| &it.spec.dns.nameservers).flat_map(|it| it.parse::<IpAddr>()),
-            );
-        }
-        all
-    }
-
     /// The gateway that a pod gets with an address of this choice.
     fn gateway_of(&self, choice: &Choice) -> Option<IpAddr> {
         let of_pool = || {

@@ -1,16 +1,20 @@
 //! What others keep back from a choice: the request from a pool, and the pools around a range from that range
 //! (docs/develop/semantics.md#exclusions). Changes nothing.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use quorate_bugs::planted;
 
 use crate::index::intervals::{Intervals, exclusions, without};
 use crate::index::pools::PoolEntry;
-use crate::index::space::kept_out;
+use crate::index::space::{kept_out, next_hops};
 use crate::index::state::State;
 use crate::model::command::Allocate;
 use crate::model::number::{Span, number};
+use crate::model::record::Pool;
 use crate::rules::allocate::choice::Choice;
 
 impl State {
@@ -19,6 +23,7 @@ impl State {
         if !self.has_version_5() {
             return;
         }
+        planted!(IgnoresExclusions if choice.inline.is_none() => return);
         let more = match choice.inline {
             Some(_) => self.excluded_around(choice),
             None => exclusions(choice.span.family, &request.exclude),
@@ -32,6 +37,36 @@ impl State {
         if choice.inline.is_none() || !without(choice.span, all.iter()).is_empty() {
             choice.exclude = Arc::new(all);
         }
+    }
+
+    /// The addresses that go only to a pod that asks for them or has them reserved, since their device may be a pod, or gone.
+    pub(crate) fn only_on_request(
+        &self,
+        request: &Allocate,
+        slots: &[Vec<Choice>],
+    ) -> BTreeSet<IpAddr> {
+        if !self.has_version_5() {
+            return BTreeSet::new();
+        }
+        let mut all = BTreeSet::from_iter(request.name_servers.iter().copied());
+        for choice in slots.iter().flatten() {
+            let own = choice.new_subnet.as_ref().or_else(|| self.pool(&choice.pool));
+            let parent = own.and_then(|own| self.parent_of(&own.spec));
+            all.extend(own.into_iter().chain(parent).flat_map(|pool| name_servers(pool)));
+            let (space, cidr) = (&choice.pool.space, choice.cidr);
+            let index =
+                choice.inline.as_ref().and_then(|_| self.family_index(space, choice.span.family));
+            for network in index.into_iter().flat_map(|it| it.cidrs.around(cidr)) {
+                let pools = network.names().filter_map(|name| self.pool(&choice.pool.beside(name)));
+                all.extend(pools.flat_map(|pool| name_servers(pool)));
+            }
+            let overlaps =
+                |it: &&Pool| it.spec.cidr.contains(&cidr) || cidr.contains(&it.spec.cidr);
+            for former in self.former_pools_in(space).filter(overlaps) {
+                all.extend(name_servers(former).chain(kept_out(former)).chain(next_hops(former)));
+            }
+        }
+        all
     }
 
     /// What former pools and the pools around a range exclude, unless a declared pool that is no wider assigns it.
@@ -57,6 +92,10 @@ impl State {
         }
         excluded
     }
+}
+
+fn name_servers(pool: &Pool) -> impl Iterator<Item = IpAddr> {
+    pool.spec.dns.nameservers.iter().filter_map(|text| text.parse().ok())
 }
 
 /// Those of the numbers that a pool does not assign.

@@ -278,14 +278,26 @@ pub(crate) fn pick_new<'a>(
     fits?;
     overlap_mode::check(state, &request.space, slots)?;
     let picks = pick(state, request, slots, now)?;
-    picks.iter().try_for_each(|pick| check_routers(state, request, pick.choice))?;
+    for pick in &picks {
+        check_not_lost(state, pick.choice)?;
+        check_routers(state, request, pick.choice)?;
+    }
     Ok(picks)
+}
+
+/// Refuses the range of a lost pool. Only that pool knows its gateway and exclusions.
+fn check_not_lost(state: &State, choice: &Choice) -> Result<(), Refusal> {
+    planted!(TrustsStandIn => return Ok(()));
+    let pool = choice.inline.as_ref().and_then(|_| state.pool(&choice.pool));
+    let lost = pool.and_then(|pool| state.lost_pool_behind(pool)).filter(|_| state.has_version_5());
+    lost.map_or(Ok(()), |key| Err(Refusal::PoolNotFound(key)))
 }
 
 /// Refuses a router that a network has just gained, if a pod has its address. A router that other pods already use may stay, so
 /// that an old mistake does not stop the network.
 fn check_routers(state: &State, request: &Allocate, choice: &Choice) -> Result<(), Refusal> {
     let space = &choice.pool.space;
+    planted!(TakesPodAsRouter => return Ok(()));
     let index = state.family_index(space, choice.span.family).filter(|_| state.has_version_5());
     let Some(index) = index else { return Ok(()) };
     let gateway = choice.inline.as_ref().and_then(|inline| inline.gateway);

@@ -66,8 +66,8 @@ pub(crate) struct Search<'s, 'a> {
     gateways: BTreeSet<IpAddr>,
     /// The other routers of the request. A pod may get one if an operator has allowed that.
     routers: Vec<IpAddr>,
-    /// Those of the request and of its pools. One may be a pod, which then asks for its address or has it reserved.
-    name_servers: BTreeSet<IpAddr>,
+    /// Name servers, and the routers of former pools.
+    only_on_request: BTreeSet<IpAddr>,
     /// The other launcher pods of the pod's virtual machine.
     launchers: Launchers,
     /// Addresses picked so far, in whatever space: an interface cannot use the same address twice.
@@ -99,7 +99,7 @@ impl<'s, 'a> Search<'s, 'a> {
             names: state.reservation_names(&request.attachment, &request.pod),
             gateways: own_gateways(slots),
             routers: state.routers_of(request, slots),
-            name_servers: state.name_servers_of(request, slots),
+            only_on_request: state.only_on_request(request, slots),
             launchers: state.launchers_around(&request.attachment, &request.pod),
             picked: BTreeSet::new(),
             cursors: BTreeMap::new(),
@@ -406,7 +406,7 @@ impl<'s, 'a> Search<'s, 'a> {
         if self.picked.contains(&address) || self.is_router(index, address) {
             return Some(number);
         }
-        if self.name_servers.contains(&address)
+        if self.only_on_request.contains(&address)
             && index.is_none_or(|it| it.reservation_over(number).is_none())
         {
             return Some(number);
@@ -487,12 +487,12 @@ impl<'s, 'a> Search<'s, 'a> {
         PoolCounters { capacity, allocated, cooling }
     }
 
-    /// The exclusions of a choice, with the gateways and name servers of the request.
+    /// The exclusions of a choice, with the gateways of the request, and what a pod must ask for.
     pub(crate) fn exclusions(&self, choice: &Choice) -> Intervals {
         let mut exclude =
             self.state.with_inner_ends(&choice.pool.space, choice.cidr, &choice.exclude);
         for kept in
-            self.gateways.iter().chain(&self.name_servers).filter(|it| choice.can_hold(**it))
+            self.gateways.iter().chain(&self.only_on_request).filter(|it| choice.can_hold(**it))
         {
             exclude.insert(number(*kept), number(*kept));
         }

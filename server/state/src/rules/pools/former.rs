@@ -11,6 +11,7 @@ use quorate_bugs::planted;
 use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::command::PoolSpec;
+use crate::model::number::Family;
 use crate::model::record::Pool;
 use crate::model::types::PoolKey;
 use crate::rules::apply::Apply;
@@ -23,8 +24,11 @@ impl Apply<'_> {
     pub(super) fn remember_pool(&mut self, key: &PoolKey) {
         let entry = self.state.pools.get(key).filter(|it| !it.is_subnet);
         let Some(spec) = entry.map(|it| it.pool.spec.clone()) else { return };
-        let is_only_a_range =
-            key.name == spec.cidr.to_string() && spec.gateway.is_none() && spec.exclude.is_empty();
+        let is_only_a_range = key.name == spec.cidr.to_string()
+            && spec.gateway.is_none()
+            && spec.exclude.is_empty()
+            && spec.routes.is_empty()
+            && spec.dns.nameservers.is_empty();
         if is_only_a_range || !self.state.has_version_5() {
             return;
         }
@@ -55,9 +59,18 @@ impl State {
         self.former_pools_in(space).any(|pool| has_name(&pool.spec))
     }
 
-    /// The gateway of the last pool that had this network.
+    /// The gateway of the last pool that had this network, unless a declared pool around it has a newer one there.
     pub(crate) fn former_gateway(&self, space: &str, cidr: IpNet) -> Option<IpAddr> {
         let alike = self.former_pools_in(space).filter(|pool| pool.spec.cidr == cidr);
-        alike.max_by_key(|pool| pool.updated)?.spec.gateway
+        let former = &alike.max_by_key(|pool| pool.updated)?.spec;
+        let gateway = former.gateway?;
+        let index = self.family_index(space, Family::of(cidr.addr()));
+        let names =
+            index.into_iter().flat_map(|it| it.cidrs.around(cidr)).flat_map(|it| it.names());
+        let around = names.filter_map(|name| self.pool(&former.key.beside(name)));
+        let declared = around.filter(|it| !it.inline).map(|it| &it.spec);
+        let inside = declared.filter(|it| it.gateway.is_some_and(|it| cidr.contains(&it)));
+        let narrowest = inside.max_by_key(|it| (it.cidr.prefix_len(), &it.key));
+        narrowest.map_or(Some(gateway), |it| it.gateway)
     }
 }

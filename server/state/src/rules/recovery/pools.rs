@@ -22,10 +22,13 @@ use crate::rules::apply::Apply;
 impl State {
     /// The pools that reports have named, and that the cluster lacks.
     pub fn lost_pools(&self) -> BTreeSet<PoolKey> {
-        let named = self.pools(None, None).filter_map(|pool| {
-            Some(pool.spec.key.beside(pool.stands_for.as_ref().filter(|it| !it.is_empty())?))
-        });
-        named.filter(|key| self.pool(key).is_none() && !self.is_group(key)).collect()
+        self.pools(None, None).filter_map(|pool| self.lost_pool_behind(pool)).collect()
+    }
+
+    /// The pool that this one stands in for, if the cluster still lacks it.
+    pub(crate) fn lost_pool_behind(&self, pool: &Pool) -> Option<PoolKey> {
+        let key = pool.spec.key.beside(pool.stands_for.as_ref().filter(|it| !it.is_empty())?);
+        (self.pool(&key).is_none() && !self.is_group(&key)).then_some(key)
     }
 
     /// The stand-ins whose place a pool takes.

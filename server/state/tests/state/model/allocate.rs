@@ -330,7 +330,7 @@ impl Model {
             && kept.is_none_or(|r| fits(r.identity.as_deref(), &request.ask.pod))
             && (kept.is_some()
                 || request.ask.requested.contains(&address)
-                || !self.is_name_server(request.ask, &request.slots, address))
+                || !self.is_only_on_request(request.ask, &request.slots, address))
     }
 
     fn is_free(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {

@@ -160,6 +160,7 @@ impl Model {
         let outer = self.parent(spec).unwrap_or(spec);
         let routes = if spec.routes.is_empty() { &outer.routes } else { &spec.routes };
         Choice {
+            is_range: false,
             pool: spec.key.clone(),
             cidr: spec.cidr,
             order: if outer.order == Order::Sequential { outer.order } else { spec.order },
@@ -202,8 +203,16 @@ impl Model {
             self.pools[&it.key].is_made && self.parent(it).is_none() && it.gateway.is_none()
         };
         let former = self.former.iter().rfind(|it| it.key.space == space && it.cidr == range.cidr);
-        let gateway =
-            range.gateway.or(former.and_then(|it| it.gateway).filter(|_| used.is_none_or(is_bare)));
+        let has_router = |it: &&PoolSpec| {
+            !self.pools[&it.key].is_made
+                && it.cidr.contains(&range.cidr)
+                && it.gateway.is_some_and(|it| range.cidr.contains(&it))
+        };
+        let newer = self.specs(space).into_iter().filter(has_router);
+        let newer =
+            newer.max_by_key(|it| (it.cidr.prefix_len(), &it.key)).and_then(|it| it.gateway);
+        let inherited = former.and_then(|it| it.gateway).map(|old| newer.unwrap_or(old));
+        let gateway = range.gateway.or(inherited.filter(|_| used.is_none_or(is_bare)));
         let choice = self.inline(space, &InlineRange { gateway, ..range.clone() }, used)?;
         let is_for_subnet = self.specs(space).iter().any(|it| is_place(it, range.cidr));
         if used.is_none() && self.pools.contains_key(&choice.pool)
@@ -239,6 +248,7 @@ impl Model {
         let gateway =
             range.gateway.or(spec.gateway).or(self.parent(spec).and_then(|it| it.gateway));
         Ok(Choice {
+            is_range: false,
             addresses,
             closed: Vec::new(),
             ends: Vec::new(),

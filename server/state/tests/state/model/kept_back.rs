@@ -12,8 +12,11 @@ impl Model {
     /// Before a pool is deleted or widened.
     pub(super) fn remember(&mut self, key: &PoolKey) {
         let Some(spec) = self.pools.get(key).map(|it| it.spec.clone()) else { return };
-        let says_more =
-            key.name != spec.cidr.to_string() || spec.gateway.is_some() || !spec.exclude.is_empty();
+        let says_more = key.name != spec.cidr.to_string()
+            || spec.gateway.is_some()
+            || !spec.exclude.is_empty()
+            || !spec.routes.is_empty()
+            || !spec.dns.nameservers.is_empty();
         if self.version >= 5 && self.parent(&spec).is_none() && says_more {
             self.former.retain(|it| (&it.key, it.cidr) != (key, spec.cidr));
             self.former.push(spec);
@@ -29,6 +32,7 @@ impl Model {
 
     pub(super) fn keep_back(&self, choice: &mut Choice, asked: &PoolChoice, ask: &Allocate) {
         let is_range = matches!(asked, PoolChoice::Inline(_));
+        choice.is_range = is_range;
         let is_kept = |address: &IpAddr| match is_range {
             true => self.is_excluded_around(choice, *address),
             false => ask.exclude.iter().any(|net| net.contains(address)),
@@ -58,8 +62,8 @@ impl Model {
         )
     }
 
-    /// The name servers of a request with these choices.
-    pub(super) fn is_name_server(
+    /// Whether it is a name server of a request with these choices, or a former pool has had a device there.
+    pub(super) fn is_only_on_request(
         &self,
         ask: &Allocate,
         slots: &[Vec<Choice>],
@@ -71,8 +75,24 @@ impl Model {
                 choice.to_make.as_ref().or_else(|| Some(&self.pools.get(&choice.pool)?.spec));
             spec.is_some_and(|it| names_it(it) || self.parent(it).is_some_and(names_it))
         };
+        let of_others = |choice: &Choice| {
+            let has_it = |spec: &PoolSpec, net| {
+                spec.key.space == choice.pool.space && spec.cidr.contains(net)
+            };
+            let is_router = |spec: &PoolSpec| {
+                let is_hop = spec.routes.iter().any(|route| route.gw == address.to_string());
+                !spec.allocate_gateway && (spec.gateway == Some(address) || is_hop)
+            };
+            let mut around = self.pools.values().filter(|it| has_it(&it.spec, &choice.cidr));
+            let mut former = self.former.iter().filter(|it| {
+                has_it(it, &choice.cidr) || has_it(it, &it.cidr) && choice.cidr.contains(&it.cidr)
+            });
+            choice.is_range && around.any(|it| names_it(&it.spec))
+                || former.any(|it| names_it(it) || is_router(it))
+        };
         self.version >= 5
-            && (ask.name_servers.contains(&address) || slots.iter().flatten().any(of_pool))
+            && (ask.name_servers.contains(&address)
+                || slots.iter().flatten().any(|choice| of_pool(choice) || of_others(choice)))
     }
 
     /// Refuses a router that no pod has yet, at the address of a pod.

@@ -14,8 +14,8 @@
 //! - `retire NODE [machine=M]`, `accept NODE machine=M`: decisions of an operator. With
 //!   `silent-at=REVISION`, a controller retires. `release-subnets NODE`: a controller frees empty subnets.
 //! - `pool-create NAME cidr= …`, `pool-update NAME …`, `pool-delete NAME`, with `first= last=
-//!   exclude= gateway= via=A,B (next hops of routes) route=DST allocate-gateway whole order= cool-down=
-//!   if-revision= disabled=BOOL moved-from=`. An update keeps the settings that it does not name.
+//!   exclude= gateway= via=A,B (next hops of routes) dns=A,B route=DST allocate-gateway whole order=
+//!   cool-down= if-revision= disabled=BOOL moved-from=`. An update keeps the settings that it does not name.
 //!   `placement.rs` has the words for groups, limits and subnets, and the commands `label`, `subnets`
 //!   and `explain`.
 //! - `initialize ID recovering`, `restore ID [settings]`, `recover OLD NEW`: start a recovery. `report
@@ -515,7 +515,7 @@ fn pool_key(words: &Words<'_>) -> Result<PoolKey, String> {
 /// The definition of a pool: the given words, and the existing pool for the rest.
 fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String> {
     let bounds =
-        ["space", "cidr", "first", "last", "exclude", "gateway", "allocate-gateway", "via"];
+        ["space", "cidr", "first", "last", "exclude", "gateway", "allocate-gateway", "via", "dns"];
     let others = ["route", "whole", "order", "cool-down", "if-revision", "disabled", "moved-from"];
     words.only(&[&bounds[..], &others, &placement::WORDS].concat())?;
     let mut spec = match stored {
@@ -535,6 +535,7 @@ fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String>
             "gateway" => spec.gateway = address(value)?,
             "allocate-gateway" => spec.allocate_gateway = true,
             "via" => spec.routes = value.split(',').map(default_route).collect(),
+            "dns" => spec.dns.nameservers = value.split(',').map(Into::into).collect(),
             "route" => spec.routes = vec![Route { dst: (*value).into(), ..Route::default() }],
             "whole" => spec.whole_prefix = true,
             "disabled" => spec.disabled = parse(value)?,

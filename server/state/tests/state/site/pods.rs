@@ -92,6 +92,11 @@ impl Site {
         let allocation = match self.say(&Command::Allocate(Box::new(add))) {
             Ok(Done::Allocated { allocation, .. }) => allocation,
             Err(Refusal::Recovering | Refusal::AddressTaken { .. }) => return None,
+            // The operator does what the refusal says, and the runtime will try again.
+            Err(Refusal::PoolNotFound(_lost)) => {
+                self.declare(Some(0));
+                return None;
+            }
             Err(Refusal::PoolExhausted { .. }) => {
                 self.was_full = true;
                 return None;
