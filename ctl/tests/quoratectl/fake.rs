@@ -94,7 +94,9 @@ impl Replica {
                     ..Default::default()
                 })
             }
-            Call::ListAgents(_) | Call::ListLabels(_) => header(revision().unwrap_or_default()),
+            Call::ListAgents(_) | Call::ListLabels(_) | Call::ListRevocations(_) => {
+                header(revision().unwrap_or_default())
+            }
             _ => return None,
         })
     }

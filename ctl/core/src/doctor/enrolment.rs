@@ -27,6 +27,7 @@ pub(super) fn certificates(survey: &Survey) -> Check {
         .find(&problems::RENEWAL_FAILS, failing(true))
         .find(&problems::REVOKED, users(CertificateKind::Revoked).map(node_of))
         .find(&problems::ENDED, users(CertificateKind::Ended).map(node_of))
+        .find(&problems::UNCONFIRMED, survey.unconfirmed.clone())
         .find(&problems::SHARED, users(CertificateKind::Shared).map(node_of))
         .find(&problems::NOT_SEEN, unknown.map(node_of))
         .find(&problems::ENROLMENT_FAILS, failing(false))

@@ -136,6 +136,10 @@ checks! {
             "Nodes must enrol again, and their new pods get no addresses until then. Outside Kubernetes, give each a token \
              from `quoratectl node invite`.",
             "docs/operate/enrolment.md#invite-a-node";
+        UNCONFIRMED: Warning, "some wait after a recovery",
+            "Since a recovery, the certificates of other admins, viewers and backup jobs are refused. Repeat the revocations \
+             that it may have lost, and then confirm the certificates.",
+            "docs/operate/certificates.md#after-a-recovery", run "quoratectl certs confirm";
         SHARED: Note, "nodes share one",
             "Nodes use the shared certificate, with which each can act for all.",
             "docs/operate/enrolment.md#move-from-the-shared-certificate";
@@ -228,8 +232,8 @@ checks! {
             "Limits of pools fit no known node, and seem to be mistyped.",
             "docs/operate/topology.md#a-limit-that-fits-no-node";
         OUTSIDE_POOL: Warning, "pods are outside their pool",
-            "Pods have addresses of a network that their pool does not have. If a restore has undone a move, move the \
-             pool again. Otherwise restart these pods.",
+            "Pods have addresses of a network that their pool does not have. If a restore has undone a move or a \
+             widening, repeat that. Otherwise restart these pods.",
             "docs/operate/pools.md#move-a-pool";
         MISSING_POOLS: Warning, "networks name missing pools",
             "Networks name pools that do not exist, so their pods get addresses of the next pool. Create the pool, or \

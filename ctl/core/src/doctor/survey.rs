@@ -7,6 +7,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{Endpoint, Reason};
 use quorate_ctl_recovery::Reports;
 use quorate_proto::v1::{self, Consistency};
+use quorate_tls::UNCONFIRMED;
 
 use crate::error::{Error, Result};
 use crate::query::placement::{label_conditions, subnets, subnets_of_nodes};
@@ -53,6 +54,8 @@ pub struct Survey {
     pub old_conflicts: Vec<v1::Reservation>,
     /// The reservations that probes have made.
     pub(crate) answered: Vec<v1::Reservation>,
+    /// Which certificates wait for `certs confirm`, in words. Read only outside a recovery.
+    pub(crate) unconfirmed: Option<String>,
     /// Of all spaces.
     pub pools: Option<Vec<v1::PoolStatus>>,
     /// Empty until [`Survey::read_subnets`] is called.
@@ -106,6 +109,7 @@ impl Survey {
             let found = survey.keep(query::duplicates(session).await);
             survey.duplicates = found.filter(|found| all_look || found.count > 0);
             survey.read_reservations(session).await;
+            survey.read_revocations(session).await;
         }
         let session = &survey.session(session);
         survey.pools = survey.keep(spaces::pools(session, "", session.budget()).await);
@@ -132,6 +136,14 @@ impl Survey {
         (self.answered, self.old_conflicts) = all.partition(|it| it.responder.is_some());
         let is_recovering = self.statuses().any(|it| it.recovering);
         self.old_conflicts.retain(|it| !is_recovering && quorate_proto::is_conflict_note(&it.note));
+    }
+
+    async fn read_revocations(&mut self, session: &Session) {
+        if !self.statuses().any(|it| it.recovering) {
+            let all = self.keep(query::revocations(session).await).unwrap_or_default().revocations;
+            self.unconfirmed =
+                all.into_iter().find(|it| it.subject == UNCONFIRMED).map(|it| it.note);
+        }
     }
 
     /// A session whose reads are stale if there is no leader.

@@ -17,10 +17,12 @@ use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
 use quorate_ctl_core::parse;
+use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
 use quorate_ctl_kube::installation::Installation;
 use quorate_ctl_recovery::Obstacle;
 use quorate_proto::v1;
+use quorate_tls::UNCONFIRMED;
 
 use super::backup::newest::{self, LocalBackup};
 use super::backup::place::Place;
@@ -158,6 +160,9 @@ impl Verb for Recover {
             match replacement.run().await? {
                 Found::Working => return output::write(session.output, &Outcome::nothing_to_do()),
                 Found::OnlyLooked => return output::write(session.output, &Outcome::dry_run()),
+                Found::Recovering if !knowledge.has_current_settings && !self.dry_run => {
+                    make_others_wait(session).await;
+                }
                 Found::Recovering => {}
             }
             if let Some(outcome) = nodes::finish(&replacement, &mut knowledge).await? {
@@ -176,6 +181,13 @@ impl Recover {
     fn asks(&self) -> Result<bool> {
         if self.confirmed.yes { Ok(false) } else { confirm::require_terminal().map(|()| true) }
     }
+}
+
+/// The backup may lack revocations, and a silent node can keep the recovery open for long. An error does not stop it: replicas
+/// below cluster version 5 refuse this, and the end of the recovery repeats it.
+async fn make_others_wait(session: &Session) {
+    let request = v1::RevokeRequest { subject: UNCONFIRMED.into(), ..Default::default() };
+    drop(session.client.revoke(request, session.budget()).await);
 }
 
 /// An empty list is refused: a command that was to write it has probably failed.

@@ -34,8 +34,8 @@ pub enum Invalid {
     Refused(String),
     /// A recovery may have lost its revocation.
     #[error(
-        "a recovery may have lost revocations, so this certificate waits. Ask the admin who has finished the recovery to run \
-         `quoratectl certs confirm`"
+        "a recovery may have lost revocations, so this certificate waits. Ask the admin who has recovered the cluster to run \
+         `quoratectl certs confirm`. If that admin's key is gone, issue a new admin certificate an hour or more after the recovery"
     )]
     Unconfirmed,
     /// The node has a newer one.

@@ -7,6 +7,8 @@ use quorate_state::State;
 use quorate_state::access::INVITATION_MS;
 use quorate_tls::{Role, UNCONFIRMED};
 
+use super::shared_certificate;
+use crate::api::access::unconfirmed;
 use crate::api::edge::{Call, Edge};
 use crate::api::enrolment::signer;
 use crate::api::route::{Answer, Handler, Route};
@@ -37,10 +39,14 @@ impl Handler for v1::RevokeRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let confirms = self.undo
-            && self.subject == UNCONFIRMED
-            && edge.replica.machine.read(State::has_version_5);
-        if !confirms {
+        let is_wait =
+            self.subject == UNCONFIRMED && edge.replica.machine.read(State::has_version_5);
+        if is_wait && !self.undo {
+            edge.linearize(call).await?;
+            unconfirmed::begin(edge, call).await?;
+            return Ok(v1::RevokeResponse { header: edge.present_header() });
+        }
+        if !is_wait {
             check_subject(&self, edge, call)?;
         }
         let revoke = Revoke { request: Some(self), serial: RT::wall_ms() };
@@ -61,6 +67,15 @@ fn check_subject<RT: Runtime>(
     {
         return refuse(
             "is the certificate of this call, and you would lock yourself out: use another admin certificate",
+        );
+    }
+    if request.undo
+        && subject.to_string() == shared_certificate::SHARED
+        && shared_certificate::has_ended(edge)
+    {
+        return refuse(
+            "has ended because all nodes have enrolled, and would end again. Enrol the node that still uses it, or give the \
+             replicas --end-shared-certificate-s 0 (in the chart: enrolment.sharedCertificate=always)",
         );
     }
     if request.undo && edge.access.refused().contains(&subject.to_string()) {

@@ -4,7 +4,7 @@ use openraft::async_runtime::WatchReceiver;
 use quorate_proto::reason::Reason;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
-use quorate_state::{Done, State};
+use quorate_state::Done;
 use tonic::{Code, Status};
 
 use super::members::{view_member, view_members};
@@ -162,15 +162,9 @@ impl Handler for v1::FinishRecoveryRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         edge.linearize(call).await?;
-        let can_wait =
-            |state: &State| state.has_version_5() && state.cluster().recovering.is_some();
-        let only_key = (call.caller.and_then(|it| it.key))
-            .filter(|_| self.settings_may_be_old && edge.replica.machine.read(can_wait));
         // First, so that no crash leaves a working cluster with all certificates.
-        if let Some(key) = only_key {
-            edge.write(Command::Revoke(unconfirmed::all_but(key)), call).await?;
-        }
+        let certificates_wait = self.settings_may_be_old && unconfirmed::begin(edge, call).await?;
         let (header, _recovered) = edge.write(Command::FinishRecovery(self), call).await?;
-        Ok(v1::FinishRecoveryResponse { header, certificates_wait: only_key.is_some() })
+        Ok(v1::FinishRecoveryResponse { header, certificates_wait })
     }
 }

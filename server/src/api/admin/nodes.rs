@@ -101,6 +101,11 @@ pub(super) fn certificate<RT: Runtime>(edge: &Edge<RT>, node: &NodeKey) -> v1::C
     });
     let seen = edge.contacts.of(node).certificate;
     let by_name = || Identity::of_node(&node.cluster, &node.name).ok().map(Credential::from);
+    if seen.as_ref().is_some_and(|it| it.identity.is_shared())
+        && super::shared_certificate::has_ended(edge)
+    {
+        return v1::CertificateKind::Ended;
+    }
     if seen.clone().or_else(by_name).is_some_and(|it| edge.access.is_revoked(&it)) {
         return v1::CertificateKind::Revoked;
     }

@@ -13,10 +13,10 @@ use quorate_proto::v1::{self, CertificateKind};
 use super::nodes::certificate;
 use crate::api::edge::{Call, Edge};
 use crate::raft::replica::Leading;
-use crate::runtime::Runtime as _;
+use crate::runtime::Runtime;
 use crate::types::Moment;
 
-const SHARED: &str = "node/*";
+pub(super) const SHARED: &str = "node/*";
 const NOTE: &str = "all nodes have their own certificates";
 /// Time between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -34,19 +34,26 @@ pub async fn end_shared_certificate(edge: Edge, unused_for: Duration) {
         if !leads || calls != earlier_calls {
             unused_since = Instant::now();
         }
-        let is_ours = edge
-            .replica
-            .machine
-            .read(|state| state.revocations().get(SHARED).map(|it| it.note == NOTE));
+        let is_revoked =
+            edge.replica.machine.read(|state| state.revocations().contains_key(SHARED));
         let undo = unused_for.is_zero();
-        let is_due = match is_ours {
-            Some(is_ours) => is_ours && undo,
-            None => !undo && unused_since.elapsed() >= unused_for && have_all_enrolled(&edge),
+        let is_due = match undo {
+            true => has_ended(&edge),
+            false => {
+                !is_revoked && unused_since.elapsed() >= unused_for && have_all_enrolled(&edge)
+            }
         };
         if leads && is_due {
             revoke(&edge, undo).await;
         }
     }
+}
+
+/// Whether a leader has revoked it, and no operator.
+pub(super) fn has_ended<RT: Runtime>(edge: &Edge<RT>) -> bool {
+    edge.replica
+        .machine
+        .read(|state| state.revocations().get(SHARED).is_some_and(|it| it.note == NOTE))
 }
 
 /// A silent node without addresses does not count: it may be gone, and can enrol if it returns.

@@ -320,6 +320,8 @@ async fn the_shared_certificate_ends_once_all_nodes_with_addresses_have_enrolled
     b?.enrol(&signer.token("b")).await?;
     until_true("the shared certificate to end", async || is_revoked(&cluster)).await?;
     refused(add("c", "stolen").await, "the shared certificate node/* is revoked")?;
+    let undone = cluster.ctl_line("certs revoke --undo node/*").unwrap_err().to_string();
+    ensure!(undone.contains(&format!("{SETTING} 0")), "{undone}");
 
     cluster.restart_with(0, SETTING, "0")?;
     until("the shared certificate to work again", PATIENCE, async || add("c", "new").await)

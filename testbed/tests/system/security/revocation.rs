@@ -123,11 +123,48 @@ async fn after_a_restore_other_people_and_tools_wait_until_the_admin_confirms_th
     wait::until("a newer certificate works", PATIENCE, async || read(&next).await).await?;
 
     cluster.ctl_line("certs revoke admin/alice")?;
+    let is_advised = || {
+        let said = String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?;
+        anyhow::Ok(said.contains("quoratectl certs confirm"))
+    };
+    ensure!(is_advised()?);
     cluster.ctl_line("certs confirm")?;
+    ensure!(!is_advised()?);
     cluster.ctl_line("certs confirm")?;
     read(&anna).await?;
     call(&job).await?;
     refused(read(&alice).await, "is revoked")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revoked_admin_stays_out_while_a_silent_node_holds_up_the_recovery() -> Result<()> {
+    let mut cluster = start(1, 3_600).await?;
+    let (alice, bob) =
+        (cluster.files("quorate://admin/alice")?, cluster.files("quorate://admin/bob")?);
+    let endpoints = cluster.endpoints();
+    let read = async |files: &Files| {
+        anyhow::Ok(
+            connect(endpoints.clone(), files)?.list_pools(Default::default(), PATIENCE).await?,
+        )
+    };
+    std::fs::write(cluster.folder().join("nodes"), "east/a")?;
+    let backup = cluster.backup()?;
+    cluster.ctl_line("certs revoke admin/alice")?;
+    cluster.restore_backup(&backup)?;
+    cluster.ready().await?;
+    let recover = "recover --yes --nodes nodes --agents-call-within 1s --wait 1s";
+    let stopped = cluster.ctl_line(recover).unwrap_err().to_string();
+    ensure!(stopped.contains("have not reported"), "{stopped}");
+    refused(read(&alice).await, "this certificate waits")?;
+
+    // Another admin can recover from a backup that is made during the wait.
+    cluster.ctl_line(&format!("{recover} --skip-silent"))?;
+    std::fs::remove_file(backup)?;
+    let backup = cluster.backup()?;
+    refused(read(&bob).await, "this certificate waits")?;
+    cluster.restore_backup(&backup)?;
+    cluster.ready().await?;
+    read(&bob).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
