@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -69,7 +70,8 @@ impl Volume for LocalDisk {
     }
 
     fn make(&self, folder: &Path) -> io::Result<()> {
-        fs::create_dir_all(folder)
+        // The data is as private as its backups.
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
     }
 
     fn exists(&self, path: &Path) -> bool {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -168,6 +169,13 @@ async fn killed_replicas_agree_on_all_that_was_acknowledged() -> Result<()> {
     let mut allocated = quorate_testbed::allocated::owners(cluster.client()).await?;
     allocated.sort_by(|a, b| a.0.cmp(&b.0));
     assert_eq!(allocated, held, "allocated (left) and acknowledged (right), SEED={seed}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_users_cannot_read_the_data() -> Result<()> {
+    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    assert_eq!(std::fs::metadata(cluster.data(0))?.mode() & 0o777, 0o700);
     Ok(())
 }
 
