@@ -93,6 +93,21 @@ async fn the_newest_settings_and_the_older_addresses_of_a_silent_node_are_loaded
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_history_that_went_with_the_disks_is_not_blamed_on_its_limits() -> Result<()> {
+    let (mut cluster, _one, _two) = with_two_nodes().await?;
+    let events = cluster.client().list_events(Default::default(), CALL).await?.events;
+    let at_wall_ms = events.last().context("no event")?.wall_ms;
+    back_up(&cluster, "--settings")?;
+    lose(&mut cluster, &[0, 1, 2]).await?;
+    recover(&cluster, BOTH, "--backups kept")?;
+    let request =
+        v1::GetAddressRequest { address: "10.20.0.1".into(), at_wall_ms, ..Default::default() };
+    let said = cluster.client().get_address(request, CALL).await.unwrap_err().to_string();
+    ensure!(said.contains("were lost with the disks") && !said.contains("limit"), "{said}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_survivor_is_loaded_and_a_disk_that_returns_joins() -> Result<()> {
     let (mut cluster, one, two) = with_two_nodes().await?;
     back_up(&cluster, "")?;

@@ -6,7 +6,7 @@ use quorate_testbed::plugin::Call;
 use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy, copy_bidirectional};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy, copy_bidirectional, sink};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -173,21 +173,29 @@ async fn a_name_goes_before_its_address_is_reused_although_the_leader_hangs() ->
 
 /// Passes a connection on to the API server, until the client starts a watch. That then shows nothing.
 async fn pass_all_but_watches(mut client: TcpStream, server: String) -> Result<()> {
-    let mut server = TcpStream::connect(server).await?;
+    if pass_until_watch(&mut client, &mut TcpStream::connect(server).await?).await? {
+        copy(&mut client, &mut sink()).await?;
+    }
+    Ok(())
+}
+
+/// Passes on requests and their answers. Returns true at the first watch, which it keeps back.
+async fn pass_until_watch(client: &mut TcpStream, server: &mut TcpStream) -> Result<bool> {
     let ((mut requests, mut to_client), (mut answers, mut to_server)) =
         (client.split(), server.split());
     let pass_requests = async {
         let mut buffer = vec![0; 1 << 16];
         while let length @ 1.. = requests.read(&mut buffer).await? {
-            if !String::from_utf8_lossy(&buffer[..length]).contains("watch=true") {
-                to_server.write_all(&buffer[..length]).await?;
+            if String::from_utf8_lossy(&buffer[..length]).contains("watch=true") {
+                return Ok(true);
             }
+            to_server.write_all(&buffer[..length]).await?;
         }
-        anyhow::Ok(())
+        anyhow::Ok(false)
     };
     tokio::select! {
         passed = pass_requests => passed,
-        passed = copy(&mut answers, &mut to_client) => Ok(passed.map(drop)?),
+        passed = copy(&mut answers, &mut to_client) => Ok(passed.map(|_| false)?),
     }
 }
 
@@ -249,6 +257,24 @@ async fn watches_keep_trying_while_the_api_server_is_unreachable() -> Result<()>
     site.remove_pod("db-0").await?;
     outage.send_replace(None);
     site.until_names("db", "").await
+}
+
+/// Refuses each watch, and asks the client to repeat it much later.
+async fn throttle_watches(mut client: TcpStream, server: String) -> Result<()> {
+    const BUSY: &str = r#"{"kind":"Status","status":"Failure","code":429,"message":"busy"}"#;
+    if pass_until_watch(&mut client, &mut TcpStream::connect(server).await?).await? {
+        let head = "HTTP/1.1 429 Too Many Requests\r\nRetry-After: 600\r\nConnection: close";
+        client.write_all(format!("{head}\r\n\r\n{BUSY}").as_bytes()).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn a_throttled_watch_does_not_look_healthy() -> Result<()> {
+    let mut site = Site::shop().await?;
+    start_controller_behind(&mut site, "", throttle_watches).await?;
+    until_problem(&site, ": busy").await
 }
 
 #[tokio::test(flavor = "multi_thread")]

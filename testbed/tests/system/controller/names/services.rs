@@ -43,6 +43,8 @@ async fn a_wrong_key_is_named_and_can_be_corrected(site: &Site) -> Result<()> {
         ("annotations", SPACE, json!("lab"), "Warning NoAddresses", "the address space \"lab\""),
         ("labels", NETWORK, json!(""), refused, "is empty"),
         ("labels", NETWORK, json!("bleu"), "Warning OtherNetwork", "\"bleu\", but in \"blue\""),
+        // The network may also be right, and have another space.
+        ("labels", NETWORK, json!("red"), "Warning OtherNetwork", SPACE),
     ];
     for (number, (map, key, value, kind, part)) in cases.into_iter().enumerate() {
         let name = &format!("wrong-{number}");
