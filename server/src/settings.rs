@@ -79,9 +79,8 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_TLS_KEY", value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
 
-    /// Longest lifetime of a connection. It is closed when its calls are done, and the next one needs a
-    /// new handshake, so a CA that was removed from --tls-ca loses all access after this time. Does
-    /// not apply to the log streams between replicas, which last as long as the process.
+    /// Longest lifetime of a connection. It is closed when its calls are done, so that the next one
+    /// uses the newest certificates. Does not apply to the log streams between replicas.
     #[arg(long, env = "QUORATE_TLS_CONNECTION_AGE_S", value_name = "S", default_value_t = 3_600,
           value_parser = clap::value_parser!(u64).range(1..=604_800))]
     pub tls_connection_age_s: u64,
