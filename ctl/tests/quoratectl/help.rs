@@ -71,11 +71,15 @@ async fn commands_that_messages_advise_exist_and_are_followed_by_a_test() {
     }
     let cases =
         std::fs::read_to_string(root.join("testbed/tests/system/advice/cases.yaml")).unwrap();
-    let (mut count, mut untested) = (0, BTreeSet::new());
+    let (mut count, mut advised) = (0, BTreeSet::new());
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
         // Texts that go on in the next line of the source.
         let text = text.split("\\\n").map(str::trim_start).collect::<String>();
+        let is_message = |at: usize| {
+            let line = text[..at].rsplit('\n').next().unwrap().trim_start();
+            !line.starts_with("//") && file.extension().is_some_and(|it| it == "rs")
+        };
         for (at, start) in text.match_indices("`quoratectl ") {
             let advice = text[at + start.len()..].split('`').next().unwrap();
             let mut command = String::new();
@@ -98,15 +102,15 @@ async fn commands_that_messages_advise_exist_and_are_followed_by_a_test() {
                 }
             }
             count += 1;
-            let line = text[..at].rsplit('\n').next().unwrap().trim_start();
-            let is_message =
-                !line.starts_with("//") && file.extension().is_some_and(|it| it == "rs");
-            // As the beginning of an advice, a key or an item of a list.
-            let is_listed = ["[", "\n  ", "- "]
-                .iter()
-                .any(|it| cases.contains(&format!("{it}quoratectl {command}")));
-            if is_message && !is_listed {
-                untested.insert(command);
+            if is_message(at) {
+                advised.insert(format!("quoratectl {command}"));
+            }
+        }
+        for program in ["helm", "kubectl", "quorate", "quorate-agent", "quorate-server"] {
+            for (at, start) in text.match_indices(&format!("`{program} ")) {
+                let mut words = text[at + start.len()..].split([' ', '`']);
+                let verb = words.find(|word| !word.starts_with(['-', '{'])).unwrap();
+                advised.extend(is_message(at).then(|| format!("{program} {verb}")));
             }
         }
         for page in text.split("docs/operate/").skip(1) {
@@ -116,5 +120,9 @@ async fn commands_that_messages_advise_exist_and_are_followed_by_a_test() {
         }
     }
     assert!(count > 30, "{count}");
-    assert!(untested.is_empty(), "add these to the cases of advice: {untested:?}");
+    // As the beginning of an advice, a key or an item of a list.
+    advised.retain(|command| {
+        !["[", "\n  ", "- "].iter().any(|it| cases.contains(&format!("{it}{command}")))
+    });
+    assert!(advised.is_empty(), "add these to the cases of advice: {advised:?}");
 }

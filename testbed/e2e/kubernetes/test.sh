@@ -50,7 +50,7 @@ not_run=''
 case $* in
   '')
     set -- install life reinstall backups enrolment controller names healing healing-{empty-dir,one-replica} dra clusters host-network wrong-image-{helm,kustomize} \
-      adoption shared-certificate
+      adoption shared-certificate advice
     if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" upgrade; else not_run=upgrade; fi
     ;;
   --quick) set -- install ;;

@@ -50,7 +50,9 @@ pub(super) async fn run(
     for secret in [&server, &node, &admin].into_iter().filter(|secret| secret.exists()) {
         let trusted = certs::parse(&secret.origin, secret.get("ca.crt")).unwrap_or_default();
         if !trusted.iter().any(|trusted| trusted.public_key == authority.public_key()) {
-            return Err(HookError::OtherAuthority(secret.origin.display().to_string()).into());
+            let (secret, namespace) =
+                (secret.origin.display().to_string(), kubernetes.namespace.clone());
+            return Err(HookError::OtherAuthority { secret, namespace }.into());
         }
     }
     // First, so that no certificate is ever stored without its authority.

@@ -6,11 +6,11 @@ use quorate_ctl_core::error::PartError;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HookError {
     #[error(
-        "the {0} has certificates of an authority that is not in the Secret quorate-ca. Replacing them would cut off \
-         the replicas and nodes that run. Put that authority there (`kubectl create secret tls quorate-ca --cert \
-         ca.crt --key ca.key`), or set tls.method=provided"
+        "the {secret} has certificates of an authority that is not in the Secret quorate-ca. Replacing them would cut off \
+         the replicas and nodes that run. Delete that Secret if it exists, and put the right authority there \
+         (`kubectl -n {namespace} create secret tls quorate-ca --cert ca.crt --key ca.key`). Or set tls.method=provided"
     )]
-    OtherAuthority(String),
+    OtherAuthority { secret: String, namespace: String },
     #[error(
         "the authority in the Secret quorate-ca ends in {0} days, and all certificates with it. Replace it: see \
          docs/operate/certificates.md in the manual"
@@ -72,7 +72,7 @@ pub(crate) enum HookError {
     AddressesInUse(u64),
     #[error(
         "Quorate was not uninstalled, because it cannot tell whether addresses are in use ({0}). If you know that \
-         none is, run `helm uninstall --no-hooks`"
+         none is, repeat `helm uninstall` with --no-hooks"
     )]
     UseUnknown(String),
     #[error(
@@ -99,7 +99,7 @@ impl HookError {
     pub(super) fn needs_a_person(&self) -> bool {
         matches!(
             self,
-            HookError::OtherAuthority(_)
+            HookError::OtherAuthority { .. }
                 | HookError::AuthorityEnds(_)
                 | HookError::OutdatedVolumes(_)
                 | HookError::MemberDropped(_)

@@ -140,8 +140,15 @@ cases:
       then: |
         ! quoratectl recovery status | grep "is recovering"
 
-# These need agents, Kubernetes or an older release. Each has a file and the test in it that runs the command.
+# These need agents, Kubernetes or an older release. Each has a file and the test or step in it that runs the command.
 followedBy:
+  helm uninstall: testbed/e2e/kubernetes/scenarios/advice.sh an uninstall that cannot ask the replicas
+  helm upgrade: testbed/e2e/kubernetes/scenarios/advice.sh a missing CRD comes back with helm upgrade
+  kubectl create: testbed/e2e/kubernetes/scenarios/advice.sh an upgrade without the authority is refused until it is back
+  kubectl delete: testbed/tests/system/controller/names/faults.rs the_advice_for_a_loss_that_no_node_notices_lets_names_change_again
+  kubectl scale: testbed/e2e/kubernetes/scenarios/advice.sh replicas that are scaled to zero
+  quorate-agent reconcile: shim/agent/tests/agent/reconcile/passes/sandboxes.rs reconcile_gone_fails_if_no_runtime_answers
+  quorate-agent run: testbed/tests/system/security/agents.rs a_node_that_loses_its_key_enrols_again_at_once
   quoratectl address release: testbed/tests/system/replication/mistakes.rs a_machine_with_running_pods_loses_its_addresses_only_by_force_and_until_its_next_report
   quoratectl certs confirm: testbed/tests/system/security/revocation.rs after_a_restore_other_people_and_tools_wait_until_the_admin_confirms_them
   quoratectl certs node-authority: ctl/tests/quoratectl/certs.rs with_enrolment_there_is_an_authority_for_nodes_and_no_shared_key
@@ -158,6 +165,15 @@ followedBy:
 
 # These change nothing, and only show more.
 onlyShow:
+  - helm template
+  - kubectl describe
+  - kubectl get
+  - kubectl version
+  - quorate validate
+  - quorate-agent status
+  # Both with --help.
+  - quorate-server recover
+  - quorate-server restore
   - quoratectl address list
   - quoratectl address show
   - quoratectl audit

@@ -126,7 +126,8 @@ fn the_tests_that_follow_other_advice_exist() -> Result<()> {
     for (command, test) in file()?.followed_by {
         let (path, name) = test.split_once(' ').context("write FILE NAME")?;
         let source = std::fs::read_to_string(format!("../{path}"))?;
-        ensure!(source.contains(&format!("fn {name}(")), "{command}: no {test}");
+        let forms = [format!("fn {name}("), format!("step \"{name}\"")];
+        ensure!(forms.iter().any(|form| source.contains(form)), "{command}: no {test}");
     }
     Ok(())
 }
