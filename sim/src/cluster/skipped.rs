@@ -215,7 +215,10 @@ impl SkippedNode {
 
     /// Creates a pool that excludes devices, and starts a pod in its range. Returns whether that runs.
     async fn use_newer_pool(&mut self) -> bool {
-        if create_pool(&self.cluster, "newer", NEWER, &["10.95.0.0/30"]).await.is_err() {
+        // Below version 5, a range gets what its pool excludes.
+        if !self.cluster.leader_knows(State::has_version_5)
+            || create_pool(&self.cluster, "newer", NEWER, &["10.95.0.0/30"]).await.is_err()
+        {
             return false;
         }
         self.try_pod(90, json!({"space": SILENT, "range": NEWER, "probe": true})).await;
