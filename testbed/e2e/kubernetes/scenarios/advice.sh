@@ -22,11 +22,13 @@ has_settings() { [[ $(kubectl --namespace kube-system get secret quorate-setting
 within 90 has_settings
 
 step "an upgrade without the authority is refused until it is back"
-field secret/quorate-ca '.data.tls\.crt' | base64 -d >ca.crt
-field secret/quorate-ca '.data.tls\.key' | base64 -d >ca.key
+# The files of Kubernetes' own authority have the same names.
+mkdir authority
+field secret/quorate-ca '.data.tls\.crt' | base64 -d >authority/ca.crt
+field secret/quorate-ca '.data.tls\.key' | base64 -d >authority/ca.key
 k delete secret quorate-ca
 advice=$(refuses 'not in the Secret quorate-ca' chart upgrade | grep -oP '`\Kkubectl [^`]*' | tail -n 1)
-eval "$advice"
+(cd authority && eval "$advice")
 chart upgrade
 
 step "replicas that are scaled to zero"
