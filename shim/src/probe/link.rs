@@ -1,12 +1,14 @@
 //! Network interfaces and packet sockets, in the network namespace of the calling thread.
 
-use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::Duration;
+use std::{io, thread};
 
 use nix::ifaddrs::getifaddrs;
-use nix::libc::{ARPHRD_ETHER, NLM_F_ACK, NLM_F_REQUEST, PACKET_OTHERHOST, RTM_SETLINK};
+use nix::libc::{
+    ARPHRD_ETHER, NLM_F_ACK, NLM_F_REQUEST, NLMSG_ERROR, PACKET_OTHERHOST, RTM_GETLINK, RTM_SETLINK,
+};
 use nix::net::if_::InterfaceFlags;
 use nix::sys::socket::{LinkAddr, MsgFlags, recvfrom, sendto};
 use quorate_proto::mac::Mac;
@@ -74,41 +76,63 @@ impl Link {
         self.flags.contains(InterfaceFlags::IFF_UP)
     }
 
-    pub(super) fn is_running(&self) -> bool {
-        self.flags.contains(InterfaceFlags::IFF_RUNNING)
-    }
-
-    pub(super) fn has_carrier(&self) -> bool {
-        self.flags.contains(InterfaceFlags::IFF_LOWER_UP)
-    }
-
     /// Makes the kernel announce the addresses of this one's family whenever the interface is raised or gets another MAC address.
     pub(super) fn let_kernel_announce(&self, address: IpAddr) -> io::Result<()> {
         let (family, setting) =
             if address.is_ipv4() { ("ipv4", "arp_notify") } else { ("ipv6", "ndisc_notify") };
         std::fs::write(format!("/proc/sys/net/{family}/conf/{}/{setting}", self.name), "1")
     }
+}
 
-    /// Raises or lowers it, by one netlink request.
+/// Raises, lowers and watches one interface, by netlink. That costs much less than a list of all interfaces.
+pub(super) struct Switch {
+    socket: OwnedFd,
+    index: u32,
+}
+
+impl Switch {
+    pub(super) fn of(link: &Link) -> io::Result<Switch> {
+        let index = u32::try_from(link.index()).map_err(io::Error::other)?;
+        Ok(Switch { socket: open(AddressFamily::NETLINK, None)?, index })
+    }
+
     pub(super) fn set_up(&self, is_up: bool) -> io::Result<()> {
-        const LENGTH: u32 = 32;
-        let kind = u16::try_from(NLM_F_REQUEST | NLM_F_ACK).map_err(io::Error::other)?;
-        let index = u32::try_from(self.index()).map_err(io::Error::other)?;
         let changed = InterfaceFlags::IFF_UP.bits();
         let flags = if is_up { changed } else { 0 };
+        self.request(RTM_SETLINK, NLM_F_ACK, [flags, changed]).map(drop)
+    }
+
+    pub(super) fn is_running(&self) -> io::Result<bool> {
+        self.has(InterfaceFlags::IFF_RUNNING)
+    }
+
+    pub(super) fn has_carrier(&self) -> io::Result<bool> {
+        self.has(InterfaceFlags::IFF_LOWER_UP)
+    }
+
+    fn has(&self, flag: InterfaceFlags) -> io::Result<bool> {
+        Ok(self.request(RTM_GETLINK, 0, [0, 0])? & flag.bits() != 0)
+    }
+
+    /// Sends one message, and reads the one answer. If that describes the interface, returns its flags.
+    fn request(&self, kind: u16, options: i32, [flags, changed]: [i32; 2]) -> io::Result<i32> {
+        const LENGTH: u32 = 32;
+        let options = u16::try_from(NLM_F_REQUEST | options).map_err(io::Error::other)?;
         // `nlmsghdr` without sequence number and port, and `ifinfomsg` without family and type.
         let header =
-            [&LENGTH.to_ne_bytes()[..], &RTM_SETLINK.to_ne_bytes(), &kind.to_ne_bytes(), &[0; 8]];
-        let link = [[0; 4], index.to_ne_bytes(), flags.to_ne_bytes(), changed.to_ne_bytes()];
-        let socket = open(AddressFamily::NETLINK, None)?;
-        send(&socket, &[header.concat(), link.concat()].concat(), SendFlags::empty())?;
-        // The kernel has answered when `send` returns. The error number follows the header.
-        let mut answer = [0; 20];
-        recv(&socket, &mut answer, RecvFlags::empty())?;
-        let [.., a, b, c, d] = answer;
-        match i32::from_ne_bytes([a, b, c, d]) {
-            0 => Ok(()),
-            negated => Err(io::Error::from_raw_os_error(negated.saturating_neg())),
+            [&LENGTH.to_ne_bytes()[..], &kind.to_ne_bytes(), &options.to_ne_bytes(), &[0; 8]];
+        let link = [[0; 4], self.index.to_ne_bytes(), flags.to_ne_bytes(), changed.to_ne_bytes()];
+        send(&self.socket, &[header.concat(), link.concat()].concat(), SendFlags::empty())?;
+        // The kernel has answered when `send` returns, and drops what does not fit.
+        let mut answer = [[0; 4]; 7];
+        recv(&self.socket, answer.as_flattened_mut(), RecvFlags::empty())?;
+        // After the header comes an error number, or `ifinfomsg`.
+        let [_length, [a, b, ..], _sequence, _port, error, _index, flags] = answer;
+        match (i32::from(u16::from_ne_bytes([a, b])), i32::from_ne_bytes(error)) {
+            (NLMSG_ERROR, negated @ ..0) => {
+                Err(io::Error::from_raw_os_error(negated.saturating_neg()))
+            }
+            _ => Ok(i32::from_ne_bytes(flags)),
         }
     }
 }
@@ -120,6 +144,17 @@ impl Socket {
     /// It receives the frames of this protocol from all interfaces of the present namespace, and stays there.
     pub(super) fn open(protocol: Option<Protocol>) -> io::Result<Socket> {
         open(AddressFamily::PACKET, protocol).map(Socket)
+    }
+
+    /// Closing waits for the kernel. So all but one get a thread, and the waits overlap.
+    pub(super) fn close_all(mut sockets: Vec<Socket>) {
+        thread::scope(|scope| {
+            let last = sockets.pop();
+            for socket in sockets {
+                drop(thread::Builder::new().spawn_scoped(scope, || drop(socket)));
+            }
+            drop(last);
+        });
     }
 
     pub(super) fn send(&self, link: &Link, frame: &[u8]) -> io::Result<()> {

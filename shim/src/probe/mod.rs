@@ -24,7 +24,7 @@ use quorate_proto::mac::Mac;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::sync::oneshot;
 
-use self::link::Link;
+use self::link::{Link, Socket};
 use self::wire::{Master, Wire};
 use crate::host;
 
@@ -88,8 +88,12 @@ pub async fn run(request: Request) -> Result<Vec<Answer>, Skipped> {
     }
     let netns = File::open(&request.netns).map_err(no_interface)?;
     let (sender, receiver) = oneshot::channel();
+    let (close, to_close) = oneshot::channel();
     // A thread of its own, because it never leaves the pod's namespace again.
-    thread::Builder::new().spawn(move || drop(sender.send(enter_and_ask(&netns, &request))))?;
+    thread::Builder::new()
+        .spawn(move || drop(sender.send(enter_and_ask(&netns, &request, close))))?;
+    // This thread is idle, and a third one would cost processor time.
+    Socket::close_all(to_close.await.unwrap_or_default());
     receiver.await.map_err(io::Error::other)?
 }
 
@@ -97,7 +101,11 @@ fn no_interface(error: io::Error) -> Skipped {
     Skipped::NoInterface(error.to_string())
 }
 
-fn enter_and_ask(netns: &File, request: &Request) -> Result<Vec<Answer>, Skipped> {
+fn enter_and_ask(
+    netns: &File,
+    request: &Request,
+    close: oneshot::Sender<Vec<Socket>>,
+) -> Result<Vec<Answer>, Skipped> {
     let master = Master::of(request)?;
     move_into_link_name_space(netns.as_fd(), Some(LinkNameSpaceType::Network))
         .map_err(|error| no_interface(error.into()))?;
@@ -107,6 +115,6 @@ fn enter_and_ask(netns: &File, request: &Request) -> Result<Vec<Answer>, Skipped
     }
     let wire = Wire::raise(request, link, master)?;
     let outcome = wire.work();
-    wire.lower();
+    wire.lower(|sockets| drop(close.send(sockets)));
     outcome
 }

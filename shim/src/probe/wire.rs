@@ -13,7 +13,7 @@ use quorate_netconf::config::probe::MainPlugin;
 use quorate_proto::mac::Mac;
 use rustix::net::eth;
 
-use super::link::{Link, Socket};
+use super::link::{Link, Socket, Switch};
 use super::{ANNOUNCING, Answer, Request, Skipped, decoys, frames};
 
 /// How long to listen after each question, in tenths of the wait. A question can be lost.
@@ -70,6 +70,7 @@ pub(super) struct Wire<'a> {
     request: &'a Request,
     /// As it was before.
     link: Link,
+    switch: Switch,
     /// One for each protocol that is heard. One for all protocols would get a frame before the kernel has looked at its VLAN.
     sockets: Vec<Socket>,
     master: Master,
@@ -82,27 +83,24 @@ impl<'a> Wire<'a> {
         let protocol = |is_ipv4| request.wait.map(|_| if is_ipv4 { eth::ARP } else { eth::IPV6 });
         let sockets =
             families.into_iter().map(protocol).map(Socket::open).collect::<io::Result<_>>()?;
+        let switch = Switch::of(&link)?;
         if !link.is_up() {
-            link.set_up(true)?;
+            switch.set_up(true)?;
         }
-        Ok(Wire { request, link, sockets, master })
+        Ok(Wire { request, link, switch, sockets, master })
     }
 
-    /// Leaves the interface as it was.
-    pub(super) fn lower(self) {
-        let Wire { link, sockets, master, .. } = self;
-        // Closing a packet socket waits for the kernel, and so does lowering a link. These waits can overlap.
-        thread::scope(|scope| {
-            for socket in master.socket.into_iter().chain(sockets) {
-                drop(thread::Builder::new().spawn_scoped(scope, || drop(socket)));
-            }
-            // macvlan and ipvlan let the kernel announce the addresses, which it does when they raise the interface.
-            if !link.is_up()
-                && let Err(error) = link.set_up(false)
-            {
-                tracing::warn!(%error, "cannot lower the interface after the probe");
-            }
-        });
+    /// Leaves the interface as it was. That waits for the kernel, so `close` should close the sockets in another thread.
+    pub(super) fn lower(self, close: impl FnOnce(Vec<Socket>)) {
+        let Wire { link, switch, mut sockets, master, .. } = self;
+        sockets.extend(master.socket);
+        close(sockets);
+        // macvlan and ipvlan let the kernel announce the addresses, which it does when they raise the interface.
+        if !link.is_up()
+            && let Err(error) = switch.set_up(false)
+        {
+            tracing::warn!(%error, "cannot lower the interface after the probe");
+        }
     }
 
     /// See [`super::run`].
@@ -129,7 +127,7 @@ impl<'a> Wire<'a> {
                 Ok(devices)
             }
             // The kernel drops frames in silence then.
-            _ if !Link::named(&self.link.name)?.has_carrier() => Err(self.no_carrier().into()),
+            _ if !self.switch.has_carrier()? => Err(self.no_carrier().into()),
             Err(skipped) if self.request.is_in_doubt => Err(skipped),
             outcome => self.announce().map_err(Skipped::from).and(outcome),
         }
@@ -142,16 +140,14 @@ impl<'a> Wire<'a> {
     /// A carrier that comes late carries no frames until the kernel has marked the interface as running. That is also when it
     /// enables a bridge's port.
     fn wait_until_ready(&self, end: Instant) -> io::Result<()> {
-        let mut link = Link::named(&self.link.name)?;
-        if link.has_carrier() && self.request.main_plugin != MainPlugin::Bridge {
+        if self.request.main_plugin != MainPlugin::Bridge && self.switch.has_carrier()? {
             return Ok(());
         }
-        while !link.is_running() {
+        while !self.switch.is_running()? {
             if Instant::now() >= end {
                 return Err(self.no_carrier());
             }
             thread::sleep(POLL);
-            link = Link::named(&self.link.name)?;
         }
         Ok(())
     }
