@@ -148,6 +148,7 @@ async fn two_replicas_recover_without_a_backup_and_the_third_joins_later() -> Re
     let empty_list = recover(&cluster, &[], "--without-backup").err().context("no list")?;
     ensure!(format!("{empty_list:#}").contains("it names no node"), "{empty_list:#}");
     ensure!(recover(&cluster, BOTH, "--without-backup")?.contains("Create your pools"));
+    pool(&cluster).await?;
     cluster.restart(0)?;
     assert_whole(&cluster, &one, &running).await
 }

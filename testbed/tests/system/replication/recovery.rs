@@ -230,6 +230,7 @@ async fn a_cluster_that_is_initialized_after_all_disks_were_lost_asks_the_nodes(
     cluster.restart_all().await?;
     // Without --fresh, the cluster first asks the nodes what they hold.
     cluster.ctl(&["cluster", "init"])?;
+    pool(&cluster).await?;
     std::fs::write(cluster.folder().join("nodes"), "local/worker-1\nlocal/worker-3 # gone\n")?;
     ensure!(cluster.ctl_line(FINISH).is_err(), "worker-3 has not reported");
     finish(&cluster, [&one, &two], &running.iter().collect::<Vec<_>>()).await
