@@ -30,6 +30,19 @@ pub(super) fn add_to(check: Check, survey: &Survey) -> Check {
         .find(&problems::OLD_ORDER, groups_in_old_order(pools))
         .find(&problems::MOVING, moving)
         .find(&problems::OUTSIDE_POOL, outside_their_pools(pools))
+        .find(&problems::LOST_POOLS, lost_pools(pools))
+}
+
+/// The pools that have only a stand-in.
+fn lost_pools(pools: &[v1::PoolStatus]) -> impl Iterator<Item = String> {
+    let with_specs = || pools.iter().filter_map(|pool| Some((pool, pool.spec.as_ref()?)));
+    let names = BTreeSet::from_iter(with_specs().flat_map(|(pool, spec)| {
+        [spec.name.as_str(), group_of(pool)].map(|name| (&spec.space, name))
+    }));
+    let stand_ins = with_specs().filter(|(pool, _)| !pool.stands_for.is_empty());
+    stand_ins
+        .filter(move |(pool, spec)| !names.contains(&(&spec.space, pool.stands_for.as_str())))
+        .map(|(pool, spec)| format!("{}:{}, with {}", spec.space, pool.stands_for, spec.cidr))
 }
 
 /// The networks that nodes have reported for a pool that exists, and has another one.

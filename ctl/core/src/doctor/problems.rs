@@ -235,6 +235,10 @@ checks! {
             "Pods have addresses of a network that their pool does not have. If a restore has undone a move or a \
              widening, repeat that. Otherwise restart these pods.",
             "docs/operate/pools.md#move-a-pool";
+        LOST_POOLS: Warning, "a recovery has lost some",
+            "A recovery has lost pools. Create them again, with their gateways and exclusions. Until then, new pods get no \
+             address from them, and with cluster version 5 none from their ranges either.",
+            "docs/operate/pools.md#a-recovery-has-lost-a-pool";
         MISSING_POOLS: Warning, "networks name missing pools",
             "Networks name pools that do not exist, so their pods get addresses of the next pool. Create the pool, or \
              correct the network: this warning then ends within a day.",

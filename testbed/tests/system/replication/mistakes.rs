@@ -217,7 +217,13 @@ async fn a_fresh_cluster_is_refused_while_a_node_with_pods_calls() -> Result<()>
     until_recorded(&cluster, "web").await?;
     let status = cluster.ctl_line("recovery status")?;
     assert!(status.contains("Running pods use these lost pools: default:blue."), "{status}");
+    let doctor_names_it = || -> Result<bool> {
+        let report = cluster.ctl_command().arg("doctor").output()?.stdout;
+        Ok(String::from_utf8(report)?.contains(&format!("default:blue, with {RANGE}")))
+    };
+    assert!(doctor_names_it()?);
     cluster.ctl_line(&format!("pool create blue --cidr {RANGE}"))?;
+    assert!(!doctor_names_it()?);
     assert_eq!(cluster.ctl_line("pool list -o name")?.lines().count(), 1, "no twin is left");
     Ok(())
 }
