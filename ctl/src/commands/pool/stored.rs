@@ -39,7 +39,7 @@ impl fmt::Display for PoolName {
 pub(super) enum PoolError {
     #[error(
         "pool {pool} is named after its network, and cannot be widened. If networks have it as their \"range\", change \
-         that to {cidr}, and copy the pool's gateway and exclusions into them. If they have it as their \"pool\", run `quoratectl pool create NAME --cidr {cidr}` with the same \
+         that to {cidr}, and give them the pool's gateway. If they have it as their \"pool\", run `quoratectl pool create NAME --cidr {cidr}` with the same \
          space and settings, and name the new pool there. Pods keep their addresses, and none is assigned twice"
     )]
     NamedAfterNetwork { pool: String, cidr: IpNet },

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use quorate_proto::mac::Mac;
 
 use crate::index::allocations::ByAttachment;
@@ -81,6 +82,9 @@ impl Space {
         for hop in next_hops(pool) {
             count_in(&mut self.family_index_mut(Family::of(hop)).next_hops, number(hop));
         }
+        for server in name_servers(pool) {
+            count_in(&mut self.family_index_mut(Family::of(server)).name_servers, number(server));
+        }
     }
 
     /// Removes a pool from the indexes. `new` is the version that replaces it.
@@ -88,6 +92,9 @@ impl Space {
         self.family_index_mut(Family::of(old.spec.cidr.addr())).remove_pool(old, new);
         for hop in next_hops(old) {
             count_out(&mut self.family_index_mut(Family::of(hop)).next_hops, number(hop));
+        }
+        for server in name_servers(old) {
+            count_out(&mut self.family_index_mut(Family::of(server)).name_servers, number(server));
         }
     }
 
@@ -166,6 +173,9 @@ impl Space {
 /// A cooling address with the time of its release. The last one released sorts first.
 pub(crate) type NewestFirst = (Reverse<ClusterTime>, u128);
 
+/// First and last number of an exclusion, and the prefix length of its pool.
+type Exclusion = (u128, u128, u8);
+
 /// The addresses of one family in a space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FamilyIndex {
@@ -186,6 +196,10 @@ pub(crate) struct FamilyIndex {
     /// Next hops of the pools' routes, with the number of pools that have them. Whether they may be
     /// handed out depends on the pools; see [`State::keeps_out`](crate::State).
     pub(crate) next_hops: BTreeMap<u128, u32>,
+    /// Name servers, with the number of pools that have them.
+    pub(crate) name_servers: BTreeMap<u128, u32>,
+    /// What pools exclude from their own networks, with the number of pools that do.
+    excluded: BTreeMap<Exclusion, u32>,
     /// Gateways and next hops of allocations, with the number of their uses.
     pub(crate) routers: BTreeMap<u128, u32>,
     /// The [ends](crate::index::network_ends) of the networks of allocations, with the number of their uses.
@@ -212,6 +226,8 @@ impl FamilyIndex {
             by_pod: BTreeMap::new(),
             gateways: BTreeMap::new(),
             next_hops: BTreeMap::new(),
+            name_servers: BTreeMap::new(),
+            excluded: BTreeMap::new(),
             routers: BTreeMap::new(),
             network_ends: BTreeMap::new(),
             routed_by_pods: BTreeMap::new(),
@@ -229,6 +245,15 @@ impl FamilyIndex {
             && self.reservations.is_empty()
             && self.cidrs.is_empty()
             && self.handovers.is_empty()
+    }
+
+    /// What the narrower pools in a network exclude.
+    pub(crate) fn excluded_inside(&self, net: IpNet) -> impl Iterator<Item = (u128, u128)> {
+        let Span { first, last, .. } = Span::of_net(net);
+        let inside = self.excluded.range((first, 0, 0)..=(last, u128::MAX, u8::MAX));
+        inside.filter_map(move |(&(first, last, length), _)| {
+            (length > net.prefix_len()).then_some((first, last))
+        })
     }
 
     /// The reservation that contains a number.
@@ -400,6 +425,7 @@ impl FamilyIndex {
             },
         );
         self.cidrs = cidrs;
+        excluded_by(pool).for_each(|it| count_in(&mut self.excluded, it));
         if let Some(gateway) = kept_out(pool) {
             count_in(&mut self.gateways, number(gateway));
         }
@@ -417,6 +443,7 @@ impl FamilyIndex {
             self.cidrs
                 .remove_pool(old.spec.cidr, &(old.spec.cool_down_ms, old.spec.key.name.clone()));
         }
+        excluded_by(old).for_each(|it| count_out(&mut self.excluded, it));
         if let Some(gateway) = kept_out(old) {
             count_out(&mut self.gateways, number(gateway));
         }
@@ -443,4 +470,20 @@ pub(crate) fn next_hops(pool: &Pool) -> BTreeSet<IpAddr> {
 fn pod_interface(cooling: &Cooling) -> Option<(String, String)> {
     let (waiter, ifname) = (cooling.waiter.stored(), &cooling.attachment.ifname);
     (!waiter.is_empty()).then(|| (waiter.to_owned(), ifname.clone()))
+}
+
+pub(crate) fn name_servers(pool: &Pool) -> impl Iterator<Item = IpAddr> {
+    pool.spec.dns.nameservers.iter().filter_map(|text| text.parse().ok())
+}
+
+fn excluded_by(pool: &Pool) -> impl Iterator<Item = Exclusion> {
+    let (net, length) = (Span::of_net(pool.spec.cidr), pool.spec.cidr.prefix_len());
+    let of_family = pool
+        .spec
+        .exclude
+        .iter()
+        .map(|it| Span::of_net(*it))
+        .filter(move |it| it.family == net.family);
+    let inside = of_family.filter_map(move |it| net.intersection(it.first, it.last));
+    inside.map(move |it| (it.first, it.last, length))
 }

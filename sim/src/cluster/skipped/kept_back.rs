@@ -113,6 +113,18 @@ impl SkippedNode {
         for at in [82, 83] {
             self.try_pod(at, ipam.clone()).await;
         }
+        self.widen_a_range().await
+    }
+
+    /// A range is wider than the pool that excludes the devices.
+    async fn widen_a_range(&mut self) -> Result<(), GaveUp> {
+        create_pool(&self.cluster, "narrow", "10.94.0.0/24", &["10.94.0.0/30"]).await?;
+        (1..4).for_each(|last| self.add_silent_device(&format!("10.94.0.{last}")));
+        // Only the last address is free, so the second pod must get none.
+        let ipam = json!({"space": SILENT, "range": "10.94.0.1-10.94.0.4/23", "probe": true});
+        for at in [84, 85] {
+            self.try_pod(at, ipam.clone()).await;
+        }
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! What others keep back from a choice: the request from a pool, and the pools around a range from that range
+//! What others keep back from a choice: the request from a pool, and the pools that overlap a range from that range
 //! (docs/develop/semantics.md#exclusions). Changes nothing.
 
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use quorate_bugs::planted;
 
 use crate::index::intervals::{Intervals, exclusions, without};
 use crate::index::pools::PoolEntry;
-use crate::index::space::{kept_out, next_hops};
+use crate::index::space::{kept_out, name_servers, next_hops};
 use crate::index::state::State;
 use crate::model::command::Allocate;
 use crate::model::number::{Span, number};
@@ -25,7 +25,7 @@ impl State {
         }
         planted!(IgnoresExclusions if choice.inline.is_none() => return);
         let more = match choice.inline {
-            Some(_) => self.excluded_around(choice),
+            Some(_) => self.excluded_by_pools(choice),
             None => exclusions(choice.span.family, &request.exclude),
         };
         if more.is_empty() {
@@ -50,30 +50,30 @@ impl State {
         }
         let mut all = BTreeSet::from_iter(request.name_servers.iter().copied());
         for choice in slots.iter().flatten() {
-            let own = choice.new_subnet.as_ref().or_else(|| self.pool(&choice.pool));
-            let parent = own.and_then(|own| self.parent_of(&own.spec));
-            all.extend(own.into_iter().chain(parent).flat_map(|pool| name_servers(pool)));
-            let (space, cidr) = (&choice.pool.space, choice.cidr);
-            let index =
-                choice.inline.as_ref().and_then(|_| self.family_index(space, choice.span.family));
-            for network in index.into_iter().flat_map(|it| it.cidrs.around(cidr)) {
-                let pools = network.names().filter_map(|name| self.pool(&choice.pool.beside(name)));
-                all.extend(pools.flat_map(|pool| name_servers(pool)));
+            let (space, Span { family, first, last }) =
+                (&choice.pool.space, Span::of_net(choice.cidr));
+            if let Some(index) = self.family_index(space, family) {
+                let inside = index.name_servers.range(first..=last);
+                all.extend(inside.map(|(number, _)| family.address(*number)));
             }
-            let overlaps =
-                |it: &&Pool| it.spec.cidr.contains(&cidr) || cidr.contains(&it.spec.cidr);
-            for former in self.former_pools_in(space).filter(overlaps) {
+            for former in self.former_pools_over(choice) {
                 all.extend(name_servers(former).chain(kept_out(former)).chain(next_hops(former)));
             }
         }
         all
     }
 
-    /// What former pools and the pools around a range exclude, unless a declared pool that is no wider assigns it.
-    fn excluded_around(&self, range: &Choice) -> Intervals {
+    fn former_pools_over<'a>(&'a self, choice: &'a Choice) -> impl Iterator<Item = &'a Pool> {
+        self.former_pools_in(&choice.pool.space)
+            .filter(|it| it.spec.cidr.contains(&choice.cidr) || choice.cidr.contains(&it.spec.cidr))
+    }
+
+    /// What the pools inside a range exclude. Also what former pools and the pools around it exclude, unless a declared pool
+    /// around it that is no wider assigns it.
+    fn excluded_by_pools(&self, range: &Choice) -> Intervals {
         let (space, net) = (&range.pool.space, Span::of_net(range.cidr));
         let mut excluded = Intervals::default();
-        for former in self.former_pools_in(space).filter(|it| it.spec.cidr.contains(&range.cidr)) {
+        for former in self.former_pools_over(range) {
             let gateway = kept_out(former).map(IpNet::from);
             for out in former.spec.exclude.iter().chain(&gateway) {
                 excluded.insert(number(out.network()), number(out.broadcast()));
@@ -90,12 +90,11 @@ impl State {
                 excluded = pools().filter(|it| !it.pool.inline).fold(excluded, unassigned_by);
             }
         }
+        for (first, last) in index.into_iter().flat_map(|it| it.excluded_inside(range.cidr)) {
+            excluded.insert(first, last);
+        }
         excluded
     }
-}
-
-fn name_servers(pool: &Pool) -> impl Iterator<Item = IpAddr> {
-    pool.spec.dns.nameservers.iter().filter_map(|text| text.parse().ok())
 }
 
 /// Those of the numbers that a pool does not assign.

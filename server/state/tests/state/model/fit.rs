@@ -160,7 +160,6 @@ impl Model {
         let outer = self.parent(spec).unwrap_or(spec);
         let routes = if spec.routes.is_empty() { &outer.routes } else { &spec.routes };
         Choice {
-            is_range: false,
             pool: spec.key.clone(),
             cidr: spec.cidr,
             order: if outer.order == Order::Sequential { outer.order } else { spec.order },
@@ -248,7 +247,6 @@ impl Model {
         let gateway =
             range.gateway.or(spec.gateway).or(self.parent(spec).and_then(|it| it.gateway));
         Ok(Choice {
-            is_range: false,
             addresses,
             closed: Vec::new(),
             ends: Vec::new(),

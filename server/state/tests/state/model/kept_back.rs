@@ -1,4 +1,4 @@
-//! What a request, a former pool or a pool around a range keeps back.
+//! What a request, a former pool or a pool that overlaps a range keeps back.
 
 use std::net::IpAddr;
 
@@ -32,15 +32,26 @@ impl Model {
 
     pub(super) fn keep_back(&self, choice: &mut Choice, asked: &PoolChoice, ask: &Allocate) {
         let is_range = matches!(asked, PoolChoice::Inline(_));
-        choice.is_range = is_range;
         let is_kept = |address: &IpAddr| match is_range {
-            true => self.is_excluded_around(choice, *address),
+            true => {
+                self.is_excluded_inside(choice, *address)
+                    || self.is_excluded_around(choice, *address)
+            }
             false => ask.exclude.iter().any(|net| net.contains(address)),
         };
         let rest = Vec::from_iter(choice.addresses.iter().copied().filter(|it| !is_kept(it)));
         if self.version >= 5 && !(is_range && rest.is_empty()) {
             choice.addresses = rest;
         }
+    }
+
+    fn is_excluded_inside(&self, range: &Choice, address: IpAddr) -> bool {
+        self.pools.values().map(|it| &it.spec).any(|spec| {
+            overlaps(spec, range)
+                && spec.cidr.prefix_len() > range.cidr.prefix_len()
+                && spec.cidr.contains(&address)
+                && spec.exclude.iter().any(|net| net.contains(&address))
+        })
     }
 
     /// The narrowest pools that assign or exclude the address decide. Without any, the former pools do.
@@ -57,12 +68,12 @@ impl Model {
         let was_kept =
             |it: &PoolSpec| names_it(it) || it.gateway == Some(address) && !it.allocate_gateway;
         opinions.max().map_or_else(
-            || self.former.iter().any(|it| is_around(it) && was_kept(it)),
+            || self.former.iter().any(|it| overlaps(it, range) && was_kept(it)),
             |(_, assigns)| !assigns,
         )
     }
 
-    /// Whether it is a name server of a request with these choices, or a former pool has had a device there.
+    /// Whether it is a name server of the request or of a pool, or a former pool has had a device there.
     pub(super) fn is_only_on_request(
         &self,
         ask: &Allocate,
@@ -70,29 +81,18 @@ impl Model {
         address: IpAddr,
     ) -> bool {
         let names_it = |spec: &PoolSpec| spec.dns.nameservers.contains(&address.to_string());
-        let of_pool = |choice: &Choice| {
-            let spec =
-                choice.to_make.as_ref().or_else(|| Some(&self.pools.get(&choice.pool)?.spec));
-            spec.is_some_and(|it| names_it(it) || self.parent(it).is_some_and(names_it))
+        let is_router = |spec: &PoolSpec| {
+            let is_hop = spec.routes.iter().any(|route| route.gw == address.to_string());
+            !spec.allocate_gateway && (spec.gateway == Some(address) || is_hop)
         };
-        let of_others = |choice: &Choice| {
-            let has_it = |spec: &PoolSpec, net| {
-                spec.key.space == choice.pool.space && spec.cidr.contains(net)
-            };
-            let is_router = |spec: &PoolSpec| {
-                let is_hop = spec.routes.iter().any(|route| route.gw == address.to_string());
-                !spec.allocate_gateway && (spec.gateway == Some(address) || is_hop)
-            };
-            let mut around = self.pools.values().filter(|it| has_it(&it.spec, &choice.cidr));
-            let mut former = self.former.iter().filter(|it| {
-                has_it(it, &choice.cidr) || has_it(it, &it.cidr) && choice.cidr.contains(&it.cidr)
-            });
-            choice.is_range && around.any(|it| names_it(&it.spec))
+        let has_device = |choice: &Choice| {
+            let mut pools = self.pools.values().filter(|it| it.spec.key.space == choice.pool.space);
+            let mut former = self.former.iter().filter(|it| overlaps(it, choice));
+            choice.cidr.contains(&address) && pools.any(|it| names_it(&it.spec))
                 || former.any(|it| names_it(it) || is_router(it))
         };
         self.version >= 5
-            && (ask.name_servers.contains(&address)
-                || slots.iter().flatten().any(|choice| of_pool(choice) || of_others(choice)))
+            && (ask.name_servers.contains(&address) || slots.iter().flatten().any(has_device))
     }
 
     /// Refuses a router that no pod has yet, at the address of a pod.
@@ -111,4 +111,9 @@ impl Model {
             .filter(|_| self.version >= 5)
             .map_or(Ok(()), |it| Err(Kind::GatewayInUse(it)))
     }
+}
+
+fn overlaps(spec: &PoolSpec, choice: &Choice) -> bool {
+    spec.key.space == choice.pool.space
+        && (spec.cidr.contains(&choice.cidr) || choice.cidr.contains(&spec.cidr))
 }

@@ -19,8 +19,6 @@ pub(super) struct Choice {
     pub(super) pool: PoolKey,
     pub(super) cidr: IpNet,
     pub(super) order: Order,
-    /// Whether the request has named a range, not a pool.
-    pub(super) is_range: bool,
     pub(super) disabled: bool,
     pub(super) cursor: Option<IpAddr>,
     pub(super) addresses: Vec<IpAddr>,
