@@ -31,10 +31,13 @@ impl SkippedNode {
     pub(super) async fn use_lost_pool(&mut self) {
         if self.uses_newer_pool && self.cluster.leader_knows(State::has_version_5) {
             (1..4).for_each(|last| self.add_silent_device(&format!("10.95.0.{last}")));
-            self.try_pod(91, json!({"space": SILENT, "range": NEWER, "probe": true})).await;
+            // Only the last two addresses are not excluded, and the first pod has one of them.
+            let ipam = json!({"space": SILENT, "range": "10.95.0.1-10.95.0.5/24", "probe": true});
+            self.try_pod(91, ipam.clone()).await;
             if self.newest_address().is_none() {
                 self.cluster.record_step(POOL_LOST);
             }
+            self.try_pod(92, ipam).await;
         }
     }
 
