@@ -8,6 +8,7 @@
 #   cluster.sh link DIR OTHER_DIR      Put eth1 of the nodes of both clusters on one VLAN.
 #   cluster.sh stop DIR PROGRAM        End kube-apiserver or dnsmasq for good.
 #   cluster.sh signal DIR NAME SIGNAL  Send a signal to such a program. KILL for node-N ends that node.
+#   cluster.sh boot DIR NAME           Start node-N again with its disk, or `kubernetes`: the control plane's programs.
 #   cluster.sh down DIR                Remove its processes, mounts and control groups. DIR stays.
 #
 # It has no link to the machine's network. Every node has the image busybox:local. A pod with
@@ -54,6 +55,8 @@ link() {
 signal() { enter --mount --pid -- kill "-$2" "$(cat "$DIR/$1.pid" 2>/dev/null || cat "$DIR/$1/pid")"; }
 
 stop() { signal "$1" KILL; }
+
+boot() { echo "$1" >"$DIR/power"; }
 
 import() {
   local archive n imports=()
@@ -113,6 +116,6 @@ down() {
 (($# >= 2)) || usage
 DIR=$(realpath -m "$2")
 case $1 in
-  up | down | run | node | import | link | signal | stop) "$1" "${@:3}" ;;
+  up | down | run | node | import | link | signal | stop | boot) "$1" "${@:3}" ;;
   *) usage ;;
 esac

@@ -19,7 +19,7 @@ create_cgroup() {
 }
 
 create_cgroups() {
-  local name=quorate-kubernetes-$$ controllers path group part
+  local name=quorate-kubernetes-$$ controllers path group
   if has_cgroup_v2 && ! grep -qw memory /sys/fs/cgroup/cgroup.subtree_control && ! delegate /sys/fs/cgroup; then
     fail "New control groups get no memory controller, so no pod with a limit could start. Start this container with --cgroupns=host."
   fi
@@ -35,7 +35,16 @@ create_cgroups() {
     # The weight of eight processes. By default, a busy machine gives the whole cluster the time of one.
     [[ ! -e $group/cpu.shares ]] || echo 8192 >"$group/cpu.shares"
     [[ ! -e $group/cpu.weight ]] || echo 800 >"$group/cpu.weight"
-    for part in control-plane node-{1,2,3}; do create_cgroup "$group/$part"; done
+    create_cgroup "$group/control-plane"
+  done <"$DIR/cgroups"
+}
+
+# Makes empty groups for `node-N`. Fails while those of its earlier boot have processes.
+renew_cgroups() {
+  local group
+  while read -r group; do
+    [[ ! -d $group/$1 ]] || find "$group/$1" -type d -delete || return
+    create_cgroup "$group/$1"
   done <"$DIR/cgroups"
 }
 

@@ -11,23 +11,25 @@ if [[ ${3-} != joined ]]; then
   exec unshare --cgroup bash "$0" "$DIR" "$N" joined
 fi
 
-start() { "$@" &>"$DIR/logs/$NAME-$1.log" & }
+start() { "$@" &>>"$DIR/logs/$NAME-$1.log" & }
 
-make_disk() {
-  local folder
-  mkdir -p etc/cni/{net.d,blue.d} etc/manifests opt/cni/bin var/{lib,log} var/volumes/{1..8}
-  ln -s /run var/run
+install_system() {
+  mkdir -p etc/cni/{net.d,blue.d} etc/manifests opt/cni/bin var/log
+  [[ -d var/volumes ]] || mkdir -p var/volumes/{1..8}
+  ln -sfn /run var/run
   cp -a /etc/{alternatives,passwd,group,ld.so.cache} "$PARTS"/{containerd.toml,kubelet.yaml} "$DIR/ca.crt" etc/
   cp /usr/lib/cni/{loopback,ptp,host-local,macvlan} opt/cni/bin/
   echo "127.0.0.1 localhost $NAME" >etc/hosts
   echo "nameserver 10.200.0.254" >etc/resolv.conf
   # Node 3 has no machine id, like the nodes of k3d.
   ((N == 3)) || openssl rand -hex 16 >etc/machine-id
-  for folder in etc opt var; do mount --bind "$folder" "/$folder"; done
+}
+
+mount_disk() {
+  local folder
+  for folder in etc opt var; do mount --rbind "$folder" "/$folder"; done
   mount -t tmpfs -o mode=755 run /run
   mount -t tmpfs shm /dev/shm
-  # Images are kept in memory. On a busy disk, unpacking and removing them takes longer than a test.
-  mount --mkdir -t tmpfs -o mode=711 images /var/lib/containerd
 }
 
 # Only the network's settings belong to the node. The kubelet insists on some others, and reads them from plain files.
@@ -65,7 +67,8 @@ EOF
 
 cd "$DIR/$NAME"
 hostname "$NAME"
-make_disk
+[[ -d etc ]] || install_system
+mount_disk
 mount_sys
 protect_sysctls
 make_networks
@@ -78,7 +81,7 @@ within 120 test -e "$DIR/api-ready" -a -e /run/containerd/containerd.sock
 # If a scenario kills it, it comes back only if the scenario has made this file.
 until kubelet --config /etc/kubelet.yaml --kubeconfig "$KUBECONFIG" --node-ip "10.200.0.$N"; do
   rm /run/restart-kubelet || break
-done &>"$DIR/logs/$NAME-kubelet.log" &
+done &>>"$DIR/logs/$NAME-kubelet.log" &
 # The size of the connection table belongs to the machine: 0 leaves it as it is.
 start kube-proxy --kubeconfig "$KUBECONFIG" --cluster-cidr 10.244.0.0/16 --conntrack-max-per-core 0 --oom-score-adj 0
 wait
