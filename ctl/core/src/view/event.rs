@@ -277,13 +277,18 @@ pub struct LostTime {
 
 /// Says that the changes of a time were lost.
 pub fn lost_sentence(lost: &v1::LostTime) -> String {
-    let from = (lost.from_wall_ms > 0).then(|| format!(" from {}", time::local(lost.from_wall_ms)));
     let until =
         if lost.until_wall_ms > 0 { time::local(lost.until_wall_ms) } else { "now".to_owned() };
-    format!(
-        "changes{} until {until} may be missing: the cluster had lost data, and was restored or recovered",
-        from.unwrap_or_default()
-    )
+    match lost.from_wall_ms {
+        // An installation in the place of an uninstalled one begins like this too, and has lost nothing.
+        0 => format!(
+            "changes until {until} are not known, because the cluster has started on empty disks"
+        ),
+        from => format!(
+            "changes from {} until {until} may be missing: the cluster had lost data, and was restored or recovered",
+            time::local(from)
+        ),
+    }
 }
 
 impl HistoryEnd {

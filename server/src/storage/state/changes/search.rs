@@ -100,7 +100,14 @@ impl StateMachine {
     /// The times whose events were lost, as those after a backup that was restored. Only those that overlap a period.
     pub fn lost_times(&self, since_ms: u64, until_ms: u64) -> Vec<v1::LostTime> {
         let memory = self.shared.memory.read();
-        let gaps = memory.changes.gaps(&memory.state).into_iter();
+        let mut gaps = memory.changes.gaps(&memory.state);
+        // A backup of the settings has no log, so all earlier events are lost too.
+        if let Some(first) =
+            gaps.first_mut().filter(|it| it.from_wall_ms == memory.changes.head.dropped_wall_ms)
+        {
+            first.from_wall_ms = 0;
+        }
+        let gaps = gaps.into_iter();
         gaps.filter(|gap| gap.from_wall_ms < until_ms && since_ms < gap.until_wall_ms)
             .map(|gap| v1::LostTime {
                 from_wall_ms: gap.from_wall_ms,
