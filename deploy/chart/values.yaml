@@ -132,9 +132,9 @@ controller:
   # `docs/operate/controller.md`.
   # @ {type: [boolean, "null"]}
   enabled: null
-  # -- Number of its pods. One is enough, since no address depends on it.
+  # -- Number of its pods. Unset, it has two where several replicas are spread over nodes, and one otherwise.
   # @ {type: [integer, "null"], minimum: 1, maximum: 3}
-  replicas: 1
+  replicas: null
   # -- Install the CRDs Pool and Reservation, and make Quorate match their objects.
   # @ {type: [boolean, "null"]}
   pools: true
@@ -148,12 +148,15 @@ controller:
   # -- Take the empty subnets from deleted nodes, after `retireNodes.afterMinutes`. That frees no address.
   # @ {type: [boolean, "null"]}
   releaseSubnets: true
+  # -- Release the addresses of a silent node that has the taint `node.kubernetes.io/out-of-service`.
+  # @ {type: [boolean, "null"]}
+  releaseOutOfService: true
   healing:
-    # -- Recover the cluster after a loss of its disks. That makes the controller as strong as an admin. It keeps the
-    # settings for `quoratectl recover` in any case.
+    # -- Recover the cluster after a loss of its disks, and replace a replica's volume whose node is gone. That makes the
+    # controller as strong as an admin. It keeps the settings for `quoratectl recover` in any case.
     # @ {type: [boolean, "null"]}
     enabled: true
-    # -- After five minutes, go on without a node that is down or deleted, even if its addresses are unknown.
+    # -- Go on without a node that is down or deleted, even if its addresses are unknown.
     # @ {type: [boolean, "null"]}
     skipUnknownNodes: true
   retireNodes:

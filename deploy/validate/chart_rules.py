@@ -203,8 +203,13 @@ def the_controller_has_only_its_own_rights(objects: Objects, facts: SimpleNamesp
               for resource in right["resources"] for verb in set(right["verbs"]) - {"get", "list", "watch"}}
     of_pools = {(f"{kind}{part}", "patch") for kind in ("pools", "reservations") for part in ("", "/status")}
     of_names = {("endpointslices", verb) for verb in ("create", "update", "delete") if "--names" in arguments}
-    if not writes <= {("events", "create"), ("secrets", "update"), *of_names, *(() if "--no-pools" in arguments else of_pools)}:
+    of_healing = {(kind, "delete") for kind in ("pods", "persistentvolumeclaims") if "--no-healing" not in arguments}
+    if not writes <= {("events", "create"), ("secrets", "update"), *of_names, *of_healing,
+                      *(() if "--no-pools" in arguments else of_pools)}:
         yield f"{controller} may do more than it needs: {sorted(writes)}"
+    if any("resourceNames" not in right for role in objects.kind("Role") if role["metadata"]["name"].startswith(controller.name)
+           for right in role["rules"] if "delete" in right["verbs"]):
+        yield f"{controller} may delete more than the pods and claims of the replicas"
     kept = [annotations(o).get("helm.sh/resource-policy") for o in objects.kind("CustomResourceDefinition")]
     if kept != ([] if "--no-pools" in arguments else ["keep", "keep"]):
         yield "there must be two CRDs that outlast an uninstall if the controller manages pools, and none otherwise"

@@ -159,6 +159,10 @@ pub enum Bug {
     TrustsStandIn,
     /// The controller goes on without a node that Kubernetes calls ready.
     SkipsReadyNode,
+    /// The leader releases the addresses of a tainted node although it hears that node.
+    ReleasesHeardNode,
+    /// A pod does not wait for its predecessor's address on a node that is switched off.
+    PassesPredecessor,
     /// An empty replica forms a cluster of those that answer, even if they are a minority.
     FormsWithMinority,
     /// A cluster does not notice that a caller knows a later incarnation.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::{FutureExt as _, TryStreamExt as _};
 use prometheus_client::registry::Registry;
 use quorate_proto::raft::v1::raft_server::RaftServer;
+use quorate_proto::v1::Healing;
 use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::backups_server::BackupsServer;
 use quorate_proto::v1::certificates_server::CertificatesServer;
@@ -35,6 +36,7 @@ use crate::http::{self, Http, Secure};
 use crate::metrics::{self, Calls};
 use crate::nodes::checks::Checks;
 use crate::nodes::controllers::Controllers;
+use crate::nodes::silent::SilentNodes;
 use crate::raft;
 use crate::raft::replica::Replica;
 use crate::raft::start::StartError;
@@ -136,10 +138,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     let mut edge = Edge::new(replica.clone(), access);
     edge.certificate = secured.as_ref().map(|secured| secured.server.clone());
     edge.node_authority.clone_from(&node_authority);
-    edge.set_min_silence(Duration::from_secs(settings.min_silence_s));
-    edge.checks = Checks::new(Duration::from_secs(settings.wait_for_agents_s));
-    edge.expects_backup_s = settings.backup_max_age_s;
-    edge.controllers = Controllers::expecting(settings.expected_controller.clone());
+    configure(&mut edge, &settings);
     metrics::register(&mut registry, &edge);
     let http = Http { edge: edge.clone(), registry: Arc::new(registry) };
     // On loopback, probes and scrapers do not need TLS.
@@ -186,6 +185,19 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     replica.stop().await.map_err(ServeError::Stop)?;
     tracing::info!("stopped");
     Ok(())
+}
+
+/// Tells the edge what to expect of nodes, backups and controllers.
+fn configure(edge: &mut Edge, settings: &Settings) {
+    edge.set_min_silence(Duration::from_secs(settings.min_silence_s));
+    edge.checks = Checks::new(Duration::from_secs(settings.wait_for_agents_s));
+    edge.expects_backup_s = settings.backup_max_age_s;
+    edge.controllers = Controllers::expecting(settings.expected_controller.clone());
+    if !settings.healing_controller.is_empty() {
+        // Pods can call an empty replica before the controller does.
+        edge.controllers.hear_healing(Healing::Ready, edge.uptime());
+    }
+    edge.silent = SilentNodes::new(settings.silence(), settings.expected_controller.clone());
 }
 
 fn trusted_controllers(settings: &Settings) -> TrustedControllers {

@@ -292,6 +292,12 @@ impl Settings {
         Duration::from_secs(self.stop_wait_s)
     }
 
+    /// For how long a node that is switched off must have been silent. That is longer than the pause between two pings.
+    pub(crate) fn silence(&self) -> Duration {
+        let of = Duration::from_secs;
+        (of(self.min_silence_s) / 15).max(of(self.wait_for_agents_s) / 3)
+    }
+
     /// How long the shared certificate must be unused before it ends.
     pub fn shared_wait(&self) -> Duration {
         Duration::from_secs(self.end_shared_certificate_s)

@@ -221,6 +221,8 @@ pub enum RunEvent {
         /// Its address from now on.
         address: Option<String>,
     },
+    /// Something is wrong after a node was tainted as out of service.
+    AfterTaint(AfterTaint),
     /// In that address space, the plugin has refused an address because another pod of its node uses it.
     AssignedInUse {
         /// The pod to which the cluster has assigned it.
@@ -293,6 +295,15 @@ pub enum AfterLoss {
         /// Its name.
         node: String,
     },
+}
+
+/// What must not follow from the taint of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum AfterTaint {
+    /// This node has lost its addresses, although its agent was calling all the time.
+    HeardNodeReleased(String),
+    /// This pod has another address than its predecessor on the node that is off.
+    OtherAddress(String),
 }
 
 /// What happens to the process of a replica.

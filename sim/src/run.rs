@@ -116,7 +116,8 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
         return cluster.lose_disks_repeatedly().await;
     }
     if cluster.plan().healings > 0 {
-        return Box::pin(cluster.heal_repeatedly()).await;
+        Box::pin(cluster.heal_repeatedly()).await?;
+        return Box::pin(cluster.taint_nodes()).await;
     }
     cluster.make_pools().await?;
     // The agents' time to connect to a new cluster would take a good part of the load.

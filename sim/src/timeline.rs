@@ -137,10 +137,10 @@ fn describe<'a>(
         RunEvent::DeletedNodeHeard { node, .. } => (node, "is deleted, and calls".to_owned()),
         RunEvent::DeletedNodeRetired { node, .. } => (node, "is retired as deleted".to_owned()),
         RunEvent::AfterLoss(seen) => ("operator", format!("sees {seen:?}")),
+        RunEvent::AfterTaint(seen) => ("operator", format!("sees {seen:?}")),
         RunEvent::ClusterOmitted => ("operator", "finishes with too short a list".to_owned()),
         RunEvent::NodeBooted { node } => (node, "boots".to_owned()),
-        RunEvent::NodeDied { node, for_good: false } => (node, "loses its power".to_owned()),
-        RunEvent::NodeDied { node, for_good: true } => (node, "dies for good".to_owned()),
+        RunEvent::NodeDied { node, for_good } => (node, death(*for_good).to_owned()),
         RunEvent::Replica { name, change } => (name, change.to_string()),
         RunEvent::Fault { kind, stage, detail } => ("** FAULT", fault(kind, *stage, detail)),
         RunEvent::Step { name, step } => (name, (*step).to_owned()),
@@ -160,6 +160,10 @@ fn describe<'a>(
         }
         RunEvent::ReplicaHolds(holding) => (&holding.replica, replica(holding)),
     }
+}
+
+fn death(for_good: bool) -> &'static str {
+    if for_good { "dies for good" } else { "loses its power" }
 }
 
 fn as_fault(what: &str) -> (&'static str, String) {

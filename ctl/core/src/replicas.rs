@@ -26,11 +26,17 @@ pub struct Answering<'a> {
 
 /// Asks every replica what it has. Fails if one refuses to answer: it must not count as down.
 pub async fn look(session: &Session) -> Result<(Look, Answering<'_>)> {
+    look_with(session, v1::InspectRequest::default(), session.budget()).await
+}
+
+/// The same with this request, and with a time limit for each replica.
+pub async fn look_with(
+    session: &Session,
+    request: v1::InspectRequest,
+    budget: Duration,
+) -> Result<(Look, Answering<'_>)> {
     let inspect = async |replica: OneReplica| {
-        replica
-            .inspect(v1::InspectRequest {}, session.budget())
-            .await
-            .map(|answer| (replica, answer))
+        replica.inspect(request, budget).await.map(|answer| (replica, answer))
     };
     let is_refusal =
         |error: &CallError| matches!(error.code, Code::PermissionDenied | Code::Unauthenticated);

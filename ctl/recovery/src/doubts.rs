@@ -33,9 +33,14 @@ impl Look {
 
     fn old_majority(&self, heads: &[&BackupHead]) -> Option<Doubt> {
         planted!(IgnoresOldVoters => return None);
-        let voters = &heads[sources::newest_settings(heads)?].voters;
-        let silent = Vec::from_iter(voters.iter().filter(|it| !self.has_answer_of(it)).cloned());
-        (2 * silent.len() > voters.len()).then_some(Doubt::OldMajority(silent))
+        self.silent_majority_of(heads[sources::newest_settings(heads)?]).map(Doubt::OldMajority)
+    }
+
+    /// The voters of a source that do not answer, if they are a majority.
+    pub(crate) fn silent_majority_of(&self, head: &BackupHead) -> Option<Vec<String>> {
+        let silent =
+            Vec::from_iter(head.voters.iter().filter(|it| !self.has_answer_of(it)).cloned());
+        (2 * silent.len() > head.voters.len()).then_some(silent)
     }
 }
 

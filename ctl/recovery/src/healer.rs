@@ -19,11 +19,13 @@ use crate::restarting::Restarting;
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
     /// Before it replaces a cluster whose replicas answer as empty. Their volumes may only be missing for a moment.
-    /// A recovery waits equally long for a replica that restarts to set its data aside.
     pub for_disks: Duration,
+    /// Before it goes on without a silent replica. That may be starting, and have the newest data.
+    pub for_replicas: Duration,
     /// Before it skips any node, or does without a cluster's list. Every agent that runs calls within this time.
     pub for_agents: Duration,
-    /// Before it skips a node whose addresses are unknown. `None` if only a person may do that.
+    /// Before it skips a node whose addresses are unknown, if that may run or the cluster version is below 5. `None`
+    /// if only a person may do that.
     pub for_unknown: Option<Duration>,
 }
 
@@ -42,6 +44,8 @@ enum Progress {
         incarnation: String,
         term: u64,
         since: Duration,
+        /// The cluster keeps pods from the addresses that a skipped node may use.
+        doubts_skipped: bool,
     },
 }
 
@@ -55,6 +59,8 @@ pub struct Healer {
     restarting: Restarting,
     /// When a replica last answered with the data of a lost cluster.
     saw_lost_data: Duration,
+    /// The replicas that do not answer, and since when.
+    silent: BTreeMap<String, Duration>,
 }
 
 /// The calls that end a recovery, in their order.
@@ -86,18 +92,29 @@ impl Healer {
             progress: Progress::Nothing,
             restarting: Restarting::default(),
             saw_lost_data: Duration::ZERO,
+            silent: BTreeMap::new(),
         }
     }
 
-    /// The next step with the settings that the controller has kept. Unlike a person, it forms no cluster while a replica is silent.
+    /// The next step with the settings that the controller has kept.
     pub fn next_step(&mut self, look: &Look, settings: Option<&BackupHead>, now: Duration) -> Step {
         if !look.with(DiskContent::Lost).is_empty() {
             self.saw_lost_data = now;
-        } else if now.saturating_sub(self.saw_lost_data) >= self.patience.for_disks {
+        } else if now.saturating_sub(self.saw_lost_data) >= self.patience.for_replicas {
             // Its own settings are only seconds older, so no pod should wait for a replica that does not start.
             self.restarting = Restarting::default();
         }
-        let step = match self.restarting.check(look, look.next_step(settings.as_slice(), &[])) {
+        let starting = self.note_silent(look, now);
+        // If the configured replicas are outdated, the silent ones can be a majority of a cluster that still runs.
+        let may_lack = match settings.and_then(|head| look.silent_majority_of(head)) {
+            Some(_) => Vec::new(),
+            None => look.silent(),
+        };
+        let step = look.next_step(settings.as_slice(), &may_lack);
+        let step = match self.restarting.check(look, step.clone()) {
+            Step::Wait(Obstacle::Silent(names)) if step == Step::AwaitReports => {
+                Step::Wait(Obstacle::Starting(names))
+            }
             step @ (Step::Nothing | Step::Wait(_)) => step,
             _ if settings.is_none() => Step::Wait(Obstacle::NoSettings),
             step => step,
@@ -106,17 +123,38 @@ impl Healer {
             (Step::Wait(_), Progress::Replacing) => {}
             (Step::Nothing | Step::Wait(_), _) => self.progress = Progress::Nothing,
             (Step::AwaitReports, _) => return self.await_reports(look, now),
+            (Step::Close(_), _) | (_, Progress::Replacing) if !starting.is_empty() => {
+                return Step::Wait(Obstacle::Starting(starting));
+            }
             (Step::Close(_), _) | (_, Progress::Replacing) => self.progress = Progress::Replacing,
             (Step::SetAside(_) | Step::Form { .. }, progress) => {
                 let since = if let Progress::Lost { since } = progress { *since } else { now };
+                self.progress = Progress::Lost { since };
                 if now.saturating_sub(since) < self.patience.for_disks {
-                    self.progress = Progress::Lost { since };
                     return Step::Wait(Obstacle::TooEarly);
+                }
+                if !starting.is_empty() {
+                    return Step::Wait(Obstacle::Starting(starting));
                 }
                 self.progress = Progress::Replacing;
             }
         }
         step
+    }
+
+    /// Returns the replicas that have not been silent for long enough to go on without them.
+    fn note_silent(&mut self, look: &Look, now: Duration) -> Vec<String> {
+        let since = |name: String| {
+            let since = self.silent.get(&name).copied().unwrap_or(now);
+            (name, since)
+        };
+        self.silent = look.silent().into_iter().map(since).collect();
+        let is_new = |since: &Duration| now.saturating_sub(*since) < self.patience.for_replicas;
+        self.silent
+            .iter()
+            .filter(|(_, since)| is_new(since))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     fn await_reports(&mut self, look: &Look, now: Duration) -> Step {
@@ -132,6 +170,7 @@ impl Healer {
                 incarnation: state.incarnation.clone(),
                 term: leader_term,
                 since: now,
+                doubts_skipped: state.version >= 5,
             };
         }
         Step::AwaitReports
@@ -147,7 +186,7 @@ impl Healer {
         lists: &[NodeList],
         now: Duration,
     ) -> Result<Ending, Awaited> {
-        let Progress::Recovering { incarnation, since, .. } = &self.progress else {
+        let Progress::Recovering { incarnation, since, doubts_skipped, .. } = &self.progress else {
             return Err(Awaited::Calls);
         };
         let has_list =
@@ -178,8 +217,10 @@ impl Healer {
         if !silent_with(NodeCondition::Unspecified).is_empty() {
             return Err(Awaited::Calls);
         }
-        if !unknown.is_empty() && self.patience.for_unknown.is_none_or(|patience| waited < patience)
-        {
+        // Without a list of its cluster, nothing says that a node is down.
+        let are_down = *doubts_skipped && unknown.iter().all(|node| has_list(&node.cluster));
+        let may_skip = self.patience.for_unknown.is_some_and(|limit| are_down || waited >= limit);
+        if !unknown.is_empty() && !may_skip {
             return Err(Awaited::UnknownNodes(unknown));
         }
         let skips = reports.silent.iter().map(|node| SkipSilentNodeRequest {

@@ -73,6 +73,9 @@ pub enum Obstacle {
         "a majority of the replicas has no data. If that lasts, the controller forms a new cluster"
     )]
     TooEarly,
+    /// Only for the controller: these replicas have not been silent for long enough.
+    #[error("these replicas do not answer: {}. If that lasts, the controller goes on without them", .0.join(", "))]
+    Starting(Vec<String>),
     /// Only for the controller: it has no backup of the settings.
     #[error(
         "the controller has no backup of the settings, so reservations and revocations could be lost"
@@ -130,6 +133,14 @@ impl Look {
     /// The leader of a cluster that was not closed.
     pub fn leader(&self) -> Option<&InspectResponse> {
         self.answers.iter().find(|it| it.leads && it.disk() == DiskContent::InUse)
+    }
+
+    /// The silent replicas whose disks have nothing that is needed: the cluster assigns addresses, and the others are a majority
+    /// with its data.
+    pub fn dispensable(&self) -> Vec<String> {
+        let (silent, with_data) = (self.silent(), self.with(DiskContent::InUse).len());
+        let works = self.leader().is_some_and(|leader| !leader.recovering);
+        if works && 2 * with_data > self.answers.len() + silent.len() { silent } else { Vec::new() }
     }
 
     /// The states that replicas have or have kept, each with the name of its replica.
@@ -271,6 +282,18 @@ pub(crate) mod tests {
             Step::Wait(Obstacle::Silent(b_and_c.to_vec()))
         );
         assert_eq!(Look::default().next_step(&[], &[]), Step::Wait(Obstacle::NoAnswer));
+    }
+
+    #[test]
+    fn a_disk_is_dispensable_only_beside_a_working_majority_with_data() {
+        let without_c = |recovering, b| {
+            Look::new([leader(recovering, None).answers[0].clone(), replica("b", b)]).dispensable()
+        };
+        assert_eq!(without_c(false, DiskContent::InUse), ["c"]);
+        assert!(without_c(true, DiskContent::InUse).is_empty());
+        assert!(without_c(false, DiskContent::Empty).is_empty());
+        let no_leader = Look::new(["a", "b"].map(|name| replica(name, DiskContent::InUse)));
+        assert!(no_leader.dispensable().is_empty() && leader(false, None).dispensable().is_empty());
     }
 
     #[test]

@@ -5,11 +5,13 @@
 {{- $healing := $values.healing | default dict }}
 {{- $hasCertificate := not (or .Values.server.external (eq .Values.tls.method "provided")) }}
 {{- if or $values.enabled (and $hasCertificate (not (kindIs "bool" $values.enabled))) -}}
-replicas: {{ $values.replicas | default 1 }}
+{{- /* A second one heals at once if the first has died with its node. Replicas that are spread show that there is room. */ -}}
+replicas: {{ $values.replicas | default (and .Values.server.spread (not .Values.server.external) (gt (int .Values.server.replicas) 1) | ternary 2 1) }}
 pools: {{ ne (toString $values.pools) "false" }}
 labels: {{ ne (toString $values.labels) "false" }}
 names: {{ $values.names | default false }}
 subnets: {{ ne (toString $values.releaseSubnets) "false" }}
+outOfService: {{ ne (toString $values.releaseOutOfService) "false" }}
 heals: {{ ne (toString $healing.enabled) "false" }}
 skips: {{ ne (toString $healing.skipUnknownNodes) "false" }}
 retires: {{ $retire.enabled | default false }}
@@ -30,7 +32,7 @@ extraArgs: {{ $values.extraArgs | default list | toJson }}
 quorate-settings{{ range until 8 }}, quorate-settings-{{ . }}{{ end }}
 {{- end }}
 
-{{/* A Role of the controller, and its binding. Takes a list: the root, their name, their namespace, the one rule. */}}
+{{/* A Role of the controller, and its binding. Takes a list: the root, their name, their namespace, the rules. */}}
 {{- define "quorate.controllerRole" -}}
 {{- $metadata := dict "name" (index . 1) "namespace" (index . 2) "labels" (include "quorate.labels" "controller" | fromYaml) -}}
 ---
@@ -39,7 +41,9 @@ kind: Role
 metadata:
   {{- toYaml $metadata | nindent 2 }}
 rules:
-  - {{ last . }}
+  {{- range slice . 3 }}
+  - {{ . }}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

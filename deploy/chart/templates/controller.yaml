@@ -28,6 +28,14 @@ spec:
       {{- include "quorate.network" (list $ false) | trim | nindent 6 }}
       {{- if not $external }}
       {{- include "quorate.nearReplicas" false | nindent 6 }}
+      {{- if and $.Values.server.spread (gt (int $.Values.server.replicas) 1) }}
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  {{- include "quorate.labels" "controller" | nindent 18 }}
+      {{- end }}
       {{- end }}
       securityContext:
         seccompProfile: { type: RuntimeDefault }
@@ -64,6 +72,9 @@ spec:
             {{- end }}
             {{- if not .subnets }}
             - --keep-subnets
+            {{- end }}
+            {{- if not .outOfService }}
+            - --keep-out-of-service
             {{- end }}
             - --retire-after={{ .afterMinutes }}m
             {{- if .retires }}
@@ -118,6 +129,10 @@ rules:
   # Only in a recovery, for the addresses on nodes that are down.
   - { apiGroups: [""], resources: [pods], verbs: [list] }
   - { apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [get] }
+  {{- if not $external }}
+  # Only for a replica that does not answer, to see whether a node has its volume.
+  - { apiGroups: [""], resources: [persistentvolumes], verbs: [get] }
+  {{- end }}
   {{- end }}
   {{- if .names }}
   # For DNS names. Whoever can write EndpointSlices can redirect any Service.
@@ -144,7 +159,7 @@ metadata:
     {{- include "quorate.labels" "controller" | nindent 4 }}
 {{ include "quorate.binding" (list $ "ClusterRole" "quorate-controller" "quorate-controller") }}
 {{- $createsEvents := "{ apiGroups: [events.k8s.io], resources: [events], verbs: [create] }" }}
-{{- if or .pools .retires }}
+{{- if or .pools .retires .outOfService }}
 {{- /* Kubernetes keeps the events of objects without a namespace in `default`. */}}
 {{ include "quorate.controllerRole" (list $ "quorate-controller-events" "default" $createsEvents) }}
 {{- end }}
@@ -152,7 +167,14 @@ metadata:
 {{- $keepsSettings := printf `{ apiGroups: [""], resources: [secrets], resourceNames: [%s], verbs: [get, update] }` (include "quorate.settingsSecrets" $) }}
 {{ include "quorate.controllerRole" (list $ "quorate-controller-settings" $.Values.hooks.markerNamespace $keepsSettings) }}
 {{- if .heals }}
-{{ include "quorate.controllerRole" (list $ "quorate-controller-healing" $.Release.Namespace $createsEvents) }}
+{{- $pods := list }}
+{{- $claims := list }}
+{{- range until (int $.Values.server.replicas) }}
+{{- $pods = append $pods (printf "quorate-%d" .) }}
+{{- $claims = append $claims (printf "data-quorate-%d" .) }}
+{{- end }}
+{{- $deletes := `{ apiGroups: [""], resources: [%s], resourceNames: %s, verbs: [get, delete] }` }}
+{{ include "quorate.controllerRole" (list $ "quorate-controller-healing" $.Release.Namespace $createsEvents (printf $deletes "pods" (toJson $pods)) (printf $deletes "persistentvolumeclaims" (toJson $claims))) }}
 {{- end }}
 {{- end }}
 {{- if .pools }}

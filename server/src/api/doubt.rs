@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::Instant as _;
 use parking_lot::MutexGuard;
 use quorate_bugs::planted;
-use quorate_proto::reason::{CAUSE, IN_DOUBT, Reason};
+use quorate_proto::reason::IN_DOUBT;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1::{self, DoubtCause};
 use quorate_state::outcome::Vacancy;
@@ -14,7 +14,7 @@ use quorate_state::placement::UNREPORTED_REMEDY;
 use quorate_state::record::Allocation;
 use quorate_state::types::{NodeKey, Revision};
 use quorate_state::{Rival, State};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::edge::{Call, Edge};
 use super::privacy::Privacy;
@@ -101,14 +101,7 @@ pub(super) async fn wait_after_start<RT: Runtime>(
     edge.linearize(call).await?;
     while let Some(awaited) = awaited(edge, call, None).await {
         if Moment::<RT>::now() + 2 * LOOK_EVERY >= call.deadline {
-            let metadata = vec![(CAUSE, IN_DOUBT.to_owned()), ("remedy", ENDS_SOON.to_owned())];
-            let message = describe(call, &awaited);
-            return Err(status::with_metadata(
-                Code::FailedPrecondition,
-                Reason::Recovering,
-                &message,
-                metadata,
-            ));
+            return Err(status::in_doubt(ENDS_SOON, &describe(call, &awaited)));
         }
         RT::sleep(LOOK_EVERY).await;
         // Only the leader hears the agents.
@@ -126,7 +119,8 @@ fn describe<RT: Runtime>(call: Call<'_, RT>, awaited: &Awaited) -> String {
     }
 }
 
-fn name<RT: Runtime>(call: Call<'_, RT>, node: &NodeKey) -> String {
+/// How a node is named to this caller.
+pub(super) fn name<RT: Runtime>(call: Call<'_, RT>, node: &NodeKey) -> String {
     match Privacy::of(call.caller).shows(&node.cluster, &node.name) {
         true => format!("node {node}"),
         false => "another node".to_owned(),

@@ -30,6 +30,7 @@ use crate::nodes::failures::Failures;
 use crate::nodes::lists::NodeLists;
 use crate::nodes::living::LivingMachines;
 use crate::nodes::missing_pools::MissingPools;
+use crate::nodes::silent::{SILENCE, SilentNodes};
 use crate::raft::membership::bootstrap;
 use crate::raft::replica::{Leading, ReadError, Replica};
 use crate::runtime::Runtime;
@@ -60,6 +61,8 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub checks: Checks,
     /// The nodes that Kubernetes no longer has, while this replica leads.
     pub deleted: DeletedNodes,
+    /// The nodes that may be switched off, while this replica leads.
+    pub silent: SilentNodes,
     /// The machines that run pods, by the time of [`Edge::uptime`].
     pub living: LivingMachines,
     /// The failed allocations of its callers.
@@ -111,6 +114,7 @@ impl<RT: Runtime> Clone for Edge<RT> {
             agents: self.agents.clone(),
             checks: self.checks.clone(),
             deleted: self.deleted.clone(),
+            silent: self.silent.clone(),
             living: self.living.clone(),
             started: self.started,
             failures: self.failures.clone(),
@@ -139,6 +143,7 @@ impl<RT: Runtime> Edge<RT> {
             agents: Agents::default(),
             checks: Checks::new(Duration::from_secs(WAIT_FOR_AGENTS_S)),
             deleted: DeletedNodes::new(Duration::from_secs(MIN_SILENCE_S)),
+            silent: SilentNodes::new(SILENCE, None),
             living: LivingMachines::new(Duration::from_secs(MIN_SILENCE_S)),
             started: Moment::<RT>::now(),
             failures: Failures::default(),
@@ -261,6 +266,11 @@ impl<RT: Runtime> Edge<RT> {
             leader,
             leader_address,
         }
+    }
+
+    /// What the controller does about a loss of data, as far as this replica knows.
+    pub(super) fn healing(&self) -> v1::Healing {
+        self.controllers.healing(self.uptime())
     }
 
     /// The controllers, if this replica leads.

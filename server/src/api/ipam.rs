@@ -17,7 +17,7 @@ use super::access::{FORWARDED_BY, validity};
 use super::edge::{Call, Edge};
 use super::privacy::Privacy;
 use super::route::{self, Answer, Handler, Reply, Route};
-use super::{doubt, loss, status};
+use super::{doubt, loss, status, switched_off};
 use crate::codec::{command, handover, pages, parse, view};
 use crate::nodes::agents::valid_check;
 use crate::raft::replica::Leading;
@@ -41,6 +41,9 @@ impl Handler for v1::AllocateRequest {
             && edge.replica.machine.read(|state| state.allocation(&key).is_none())
         {
             Box::pin(doubt::wait_after_start(edge, call)).await?;
+        }
+        if switched_off::may_wait(edge, &self) {
+            Box::pin(switched_off::wait_for_predecessors(edge, call, &self)).await?;
         }
         let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
         let done = outcome.map_err(|refusal| not_allocated(edge, call, &self, &refusal))?;
@@ -255,6 +258,9 @@ impl Handler for v1::PingRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        if let Some(v1::Node { cluster, name }) = &self.node {
+            edge.silent.hear(cluster, name);
+        }
         check_caller(edge, call, &self.caller, &None).await?;
         let space = parse::space("space", &self.space)?;
         let slots = command::slots(&self.slots)?;
@@ -313,6 +319,7 @@ impl Handler for v1::PublishStatusRequest {
         // Its pods may still run under such a name, which an enrolled node cannot use in its calls.
         for earlier in self.earlier_names.iter().take(MAX_EARLIER_NAMES) {
             edge.deleted.hear_earlier_name(&earlier.cluster, &earlier.name);
+            edge.silent.hear(&earlier.cluster, &earlier.name);
         }
         let mut sent = self.status.unwrap_or_default();
         let (header, news) = edge.read(|state| {
@@ -420,10 +427,11 @@ async fn check_caller<RT: Runtime>(
     Err(status::wrong_incarnation(own, given.chars().take(100).collect()))
 }
 
-/// Keeps a node that calls from being retired as deleted. The machine id is empty if the call names none.
+/// Keeps the controller from releasing the addresses of a node that calls. The machine id is empty if the call names none.
 fn hear<RT: Runtime>(edge: &Edge<RT>, node: &Option<v1::Node>, machine_id: &str) {
     if let Some(v1::Node { cluster, name }) = node {
         edge.deleted.hear(cluster, name, machine_id);
+        edge.silent.hear(cluster, name);
     }
 }
 

@@ -5,8 +5,9 @@
 //! - `admin`: the services for people and tools.
 //! - `history`: their calls that read the log of changes.
 //! - `enrolment`: the calls by which nodes get their certificates.
-//! - `ipam`: the service for nodes; `doubt`: what its answers say about pods that the cluster may not know.
-//! - `privacy`: what its answers leave out; `loss`: sees from its calls that data is lost.
+//! - `ipam`: the service for nodes; `switched_off`: the addresses of one that is off, and the ADDs that wait for them.
+//! - `doubt`: what answers to nodes say about pods that the cluster may not know.
+//! - `privacy`: what they leave out; `loss`: sees from the calls of nodes that data is lost.
 //! - [`peer`]: the service for other replicas.
 //! - `streamed`: calls that come in a stream.
 //! - `route`: brings each call to its handler, on this replica or on the leader.
@@ -29,6 +30,7 @@ mod privacy;
 mod route;
 pub mod status;
 mod streamed;
+mod switched_off;
 
 pub use admin::shared_certificate::end_shared_certificate;
 pub use audit::record_denials;

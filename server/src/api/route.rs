@@ -7,6 +7,7 @@ use std::error::Error;
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use futures::stream::{BoxStream, StreamExt as _};
 use openraft::Instant as _;
 use quorate_bugs::planted;
@@ -106,10 +107,18 @@ impl Route {
 }
 
 /// Handles a call here or forwards it, if the caller may make it.
-pub(super) async fn serve<Q: Handler, RT: Runtime>(
+pub(super) fn serve<Q: Handler, RT: Runtime>(
     edge: &Edge<RT>,
     request: Request<Q>,
-) -> Reply<Q> {
+) -> impl Future<Output = Reply<Q>> {
+    dispatch(edge, request).map_err(|error| match Q::RPC {
+        // Their callers know of the loss, and need the exact cause.
+        Rpc::InitCluster | Rpc::FormCluster => error,
+        _ => status::while_healing(edge.healing(), error),
+    })
+}
+
+async fn dispatch<Q: Handler, RT: Runtime>(edge: &Edge<RT>, request: Request<Q>) -> Reply<Q> {
     let route = request.get_ref().route();
     edge.access.check_scope(&request)?;
     let _turn;
@@ -179,6 +188,7 @@ fn has_ended<RT: Runtime>(edge: &Edge<RT>, rpc: Rpc, call: Call<'_, RT>) -> Opti
     // Its machine is alive, though it may be an old one of that name.
     if let Some((cluster, name)) = caller.identity.node() {
         edge.deleted.hear_every_machine(cluster, name);
+        edge.silent.hear(cluster, name);
     }
     (why != Invalid::Expired || !rpc.accepts_expired())
         .then(|| Denied::Invalid { caller: caller.identity.clone(), why })

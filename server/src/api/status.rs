@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::fmt::Display;
 
-use quorate_proto::reason::{CAUSE, DOMAIN, INTERNAL, PODS_RUNNING, Reason};
+use quorate_proto::reason::{CAUSE, DOMAIN, HEALING, IN_DOUBT, INTERNAL, PODS_RUNNING, Reason};
+use quorate_proto::v1::Healing;
 use quorate_state::types::PoolKey;
 use quorate_state::{Done, Refusal, Shortage, State};
 use tonic::{Code, Status};
@@ -85,6 +86,31 @@ impl From<Malformed> for Status {
 pub(super) fn pods_running(message: &dyn Display) -> Status {
     let cause = vec![(CAUSE, PODS_RUNNING.to_owned())];
     with_metadata(Code::FailedPrecondition, Reason::AddressTaken, message, cause)
+}
+
+/// An ADD has to wait, since a running pod may use the address that it should get.
+pub(super) fn in_doubt(remedy: &str, message: &dyn Display) -> Status {
+    let metadata = vec![(CAUSE, IN_DOUBT.to_owned()), ("remedy", remedy.to_owned())];
+    with_metadata(Code::FailedPrecondition, Reason::Recovering, message, metadata)
+}
+
+/// Replaces the advice of an error that a loss of data has caused, if the controller heals that loss.
+pub(super) fn while_healing(healing: Healing, error: Status) -> Status {
+    let is_active = matches!(healing, Healing::Ready | Healing::Busy);
+    let info = is_active.then(|| error.get_details_error_info()).flatten();
+    let reason = info.filter(|it| it.metadata.is_empty()).and_then(|it| Reason::parse(&it.reason));
+    let Some(reason) = reason.filter(|reason| match reason {
+        Reason::NotInitialized | Reason::Recovering => true,
+        // These have other causes too.
+        Reason::NoLeader | Reason::NoMajority => healing == Healing::Busy,
+        _ => false,
+    }) else {
+        return error;
+    };
+    let message = "the cluster has lost data. The controller is healing it, which usually takes less than a minute";
+    let remedy = "the controller heals a loss of data; the ADD is retried";
+    let metadata = vec![(CAUSE, HEALING.to_owned()), ("remedy", remedy.to_owned())];
+    with_metadata(error.code(), reason, &message, metadata)
 }
 
 /// The disk of this replica has failed.

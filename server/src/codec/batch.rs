@@ -63,9 +63,12 @@ fn version_of(command: &storage::Command) -> u32 {
         Some(Command::RaiseVersion(version) | Command::Birth(storage::Birth { version, .. })) => {
             *version
         }
-        Some(Command::PoolsChecked(_) | Command::SkipNodeByForce(_) | Command::SettingsKept(_)) => {
-            5
-        }
+        Some(
+            Command::PoolsChecked(_)
+            | Command::SkipNodeByForce(_)
+            | Command::SettingsKept(_)
+            | Command::ReleaseNode(_),
+        ) => 5,
         _ => LOWEST_VERSION,
     }
 }

@@ -65,13 +65,10 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
                 last: parse::optional_address("last", &key.last)?.unwrap_or(first),
             }
         }
-        Message::RetireNode(retire) => Command::RetireNode {
-            node: parse::node("node", &retire.node)?,
-            machine_id: match optional_name("machine_id", &retire.machine_id)? {
-                all if all.is_empty() => None,
-                one => Some(one),
-            },
-            silent_at: parse::revision(&retire.silent_at),
+        Message::RetireNode(retire) => retire_node(retire)?,
+        Message::ReleaseNode(release) => Command::ReleaseNode {
+            node: parse::node("node", &release.node)?,
+            silent_at: parse::revision(&release.silent_at).unwrap_or_default(),
         },
         Message::ReleaseSubnets(node) => Command::ReleaseSubnets(node_of(node)?),
         Message::AcceptNode(accept) => Command::AcceptNode {
@@ -227,6 +224,15 @@ fn release(request: &v1::ReleaseRequest) -> Result<Release, Malformed> {
         previous,
         answers: Vec::new(),
         was_alone: request.was_alone,
+    })
+}
+
+fn retire_node(retire: &storage::RetireNode) -> Result<Command, Malformed> {
+    Ok(Command::RetireNode {
+        node: parse::node("node", &retire.node)?,
+        machine_id: Some(optional_name("machine_id", &retire.machine_id)?)
+            .filter(|id| !id.is_empty()),
+        silent_at: parse::revision(&retire.silent_at),
     })
 }
 

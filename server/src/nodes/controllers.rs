@@ -17,6 +17,9 @@ const USUAL_INTERVAL_MS: u64 = 30_000;
 /// A controller that is not expected may have been turned off.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(86_400);
 
+/// How long a controller's word about a healing counts. It repeats it every few seconds.
+const HEALING_LASTS: Duration = Duration::from_secs(30);
+
 /// When a controller called last, and what it said.
 type LastCall = (Tenure, Option<v1::ControllerStatus>);
 
@@ -26,12 +29,14 @@ pub struct Controllers {
     /// The cluster whose controller must run, so that a new leader notices its silence too.
     expected: Option<String>,
     calls: Arc<Mutex<BTreeMap<String, LastCall>>>,
+    /// With the replica's uptime when it was told.
+    healing: Arc<Mutex<(v1::Healing, Duration)>>,
 }
 
 impl Controllers {
     /// Has heard no controller yet, and expects that of this cluster.
     pub fn expecting(cluster: Option<String>) -> Controllers {
-        Controllers { expected: cluster, calls: Arc::default() }
+        Controllers { expected: cluster, ..Controllers::default() }
     }
 
     /// Records a call.
@@ -40,6 +45,19 @@ impl Controllers {
         if calls.len() < MAX_CLUSTERS || calls.contains_key(cluster) {
             calls.insert(cluster.to_owned(), (now, status));
         }
+    }
+
+    /// Records what the controller does about a loss of data.
+    pub fn hear_healing(&self, healing: v1::Healing, uptime: Duration) {
+        if healing != v1::Healing::Unspecified {
+            *self.healing.lock() = (healing, uptime);
+        }
+    }
+
+    /// What it has said of that lately.
+    pub fn healing(&self, uptime: Duration) -> v1::Healing {
+        let (healing, at) = *self.healing.lock();
+        if uptime < at + HEALING_LASTS { healing } else { v1::Healing::Unspecified }
     }
 
     /// The expected controller, and all that this leader has heard.

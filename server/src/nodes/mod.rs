@@ -4,6 +4,7 @@
 //! - [`agents`]: the last status of its agent; `duplicates`: the addresses that several running pods have.
 //! - [`checks`]: the agents for which a doubt waits.
 //! - [`deleted`]: those that Kubernetes no longer has, and for how long they have been silent.
+//! - [`silent`]: those that may be switched off, and the pods that wait for their addresses.
 //! - [`failures`]: failed allocations; [`missing_pools`]: pools that ADDs have skipped.
 //! - [`controllers`]: the last status of each controller; [`lists`]: the nodes that they have named in a recovery.
 
@@ -17,3 +18,4 @@ pub mod failures;
 pub mod lists;
 pub mod living;
 pub mod missing_pools;
+pub mod silent;

@@ -49,9 +49,11 @@ fn may_show(bug: Bug, plan: &Plan) -> bool {
             plan.claims.is_some()
         }
         Bug::TrustsSkippedProbe => plan.probes,
-        Bug::IgnoresShownAddresses | Bug::SkipsReadyNode | Bug::FormsWithMinority => {
-            plan.healings > 0
-        }
+        Bug::IgnoresShownAddresses
+        | Bug::SkipsReadyNode
+        | Bug::FormsWithMinority
+        | Bug::ReleasesHeardNode
+        | Bug::PassesPredecessor => plan.healings > 0,
         Bug::CountsSilentAsLost
         | Bug::IgnoresOldVoters
         | Bug::MixesOrigins

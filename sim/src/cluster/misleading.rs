@@ -20,8 +20,12 @@ use crate::wire::CLUSTER;
 /// How long a slow replica takes to start.
 const SLOW_START: Duration = Duration::from_secs(3);
 /// The controller waits longer than that.
-const WAITS_FOR: Patience =
-    Patience { for_disks: Duration::from_secs(6), for_agents: Duration::ZERO, for_unknown: None };
+const WAITS_FOR: Patience = Patience {
+    for_disks: Duration::from_secs(2),
+    for_replicas: Duration::from_secs(6),
+    for_agents: Duration::ZERO,
+    for_unknown: None,
+};
 /// The number of a pool that no round has made.
 const NEWEST_POOL: u32 = 200;
 

@@ -11,6 +11,7 @@
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 //! - `authority`: signs the certificates of the agents that enrol.
 //! - `deleted`: controllers that retire the nodes which Kubernetes has deleted.
+//! - `taints`: nodes that Kubernetes calls out of service, rightly or wrongly.
 //! - `skipped`: a node that runs on while a recovery skips it; `careless`: an operator who makes mistakes.
 //! - `holdings`: the state of the replicas, for the judge.
 
@@ -56,6 +57,7 @@ mod rollback;
 mod seat;
 pub(crate) mod skipped;
 pub(crate) mod successor;
+pub(crate) mod taints;
 pub(crate) mod takeover;
 pub(crate) mod upkeep;
 

@@ -93,7 +93,7 @@ impl Caller<'_> {
         let inspect = async |seat| {
             let answer = world::timeout(
                 PATIENCE,
-                self.client(seat).inspect(timed(v1::InspectRequest {}, PATIENCE)),
+                self.client(seat).inspect(timed(v1::InspectRequest::default(), PATIENCE)),
             )
             .await;
             Some(answer.ok()?.ok()?.into_inner())

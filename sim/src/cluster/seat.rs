@@ -15,6 +15,7 @@ use quorate_server::api::access::Access;
 use quorate_server::api::peer::PeerService;
 use quorate_server::metrics::Calls;
 use quorate_server::nodes::checks::Checks;
+use quorate_server::nodes::silent::SilentNodes;
 use quorate_server::raft;
 use quorate_server::raft::replica::Replica;
 use quorate_server::raft::transport::peers::{MAX_PEER_MESSAGE, Peers};
@@ -28,6 +29,7 @@ use crate::event::{ReplicaChange, RunEvent};
 use crate::faults::FaultKind;
 use crate::network::Service;
 use crate::runtime::{ProcessId, SimRuntime, world};
+use crate::wire::CLUSTER;
 
 /// Time until a process that ended by itself is started again.
 const RESTART: Duration = Duration::from_millis(250);
@@ -71,7 +73,7 @@ impl Cluster {
             Ok(replica) => replica,
             Err(error) => return ReplicaChange::RefusedToStart(with_causes(&error)),
         };
-        self.net().serve(&address, process, services(&replica));
+        self.net().serve(&address, process, services(&replica, self.plan().healings > 0));
         raft::spawn_tasks(&replica, settings.snapshot_after_bytes);
         self.0.seats[seat].state.lock().replica = Some(replica.clone());
         self.record(RunEvent::Replica { name: self.name(seat), change: ReplicaChange::Started });
@@ -103,10 +105,12 @@ impl Cluster {
     }
 }
 
-fn services(replica: &Replica<SimRuntime>) -> Service {
+fn services(replica: &Replica<SimRuntime>, expects_controller: bool) -> Service {
     let mut edge = Edge::new(replica.clone(), Access::Open);
     edge.set_min_silence(super::deleted::SILENCE);
     edge.checks = Checks::new(super::WAIT_FOR_AGENTS);
+    edge.silent =
+        SilentNodes::new(super::taints::SILENCE, expects_controller.then(|| CLUSTER.to_owned()));
     let raft = RaftServer::new(PeerService::of(replica))
         .max_decoding_message_size(MAX_PEER_MESSAGE)
         .max_encoding_message_size(MAX_PEER_MESSAGE);

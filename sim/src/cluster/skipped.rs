@@ -126,7 +126,7 @@ impl Cluster {
         self.leader_knows(|state| state.doubted_node().is_some())
     }
 
-    fn leader_knows(&self, fact: impl FnOnce(&State) -> bool) -> bool {
+    pub(super) fn leader_knows(&self, fact: impl FnOnce(&State) -> bool) -> bool {
         let leader = self.leader().and_then(|seat| self.replica(seat));
         leader.is_some_and(|it| it.machine.read(fact))
     }

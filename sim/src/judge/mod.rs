@@ -10,7 +10,7 @@
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_neighbours` to `g18_replaced`, `cool_down`, `one_sandbox`, `probes`, `liveness`: the checks.
+//! - `g01_neighbours` to `g18_replaced`, `cool_down`, `one_sandbox`, `probes`, `taints`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -46,6 +46,7 @@ mod one_sandbox;
 mod outage;
 mod ownership;
 mod probes;
+mod taints;
 #[cfg(test)]
 mod tests;
 
@@ -120,7 +121,7 @@ impl Judge {
     /// Takes the next event. Returns a finding if the event shows that a guarantee is broken.
     pub fn observe(&mut self, event: &Event) -> Option<Finding> {
         type Check = fn(&RunHistory, &Event) -> Vec<Finding>;
-        const CHECKS: [Check; 14] = [
+        const CHECKS: [Check; 15] = [
             g01_unique::on_event,
             g02_committed::on_event,
             g03_idempotent::on_event,
@@ -134,6 +135,7 @@ impl Judge {
             g13_watchful::on_event,
             g14_guest::on_event,
             g18_replaced::on_event,
+            taints::on_event,
             liveness::on_event,
         ];
         self.more.extend(self.enrolments.observe(event));

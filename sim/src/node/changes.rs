@@ -45,7 +45,7 @@ impl Node {
         true
     }
 
-    fn power_off(&self, for_good: bool) -> bool {
+    pub(crate) fn power_off(&self, for_good: bool) -> bool {
         let ran = self.stop_programs();
         if ran {
             self.state().dead |= for_good;

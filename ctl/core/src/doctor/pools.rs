@@ -74,9 +74,9 @@ pub(super) fn refusals(survey: &Survey) -> Check {
     // The first two came late, and no pod waits for them. The check of the probes has the third.
     let counts =
         |event: &&v1::Event| !["FENCED", "SUPERSEDED", ADDRESS_ANSWERS].contains(&reason_of(event));
-    let is_recovering = survey.statuses().any(|status| status.recovering);
+    let needs_operator = survey.statuses().any(|status| status.recovering) && !survey.heals();
     let is_past =
-        |event: &&v1::Event| !is_recovering && reason_of(event) == Reason::Recovering.as_str();
+        |event: &&v1::Event| !needs_operator && reason_of(event) == Reason::Recovering.as_str();
     let (past, present): (Vec<_>, Vec<_>) =
         survey.refusals.iter().flatten().filter(counts).partition(is_past);
     let newest = present.iter().find_map(|event| pod_of(event));

@@ -75,9 +75,12 @@ checks! {
             "Replicas have different data.",
             "docs/operate/replicas.md#replicas-disagree-about-the-data";
         RECOVERING: Critical, "a recovery is not finished",
-            "The cluster is recovering, and assigns no new address. If you have the controller, it usually finishes \
-             the recovery within a minute.",
+            "The cluster is recovering, and assigns no new address.",
             "docs/operate/backup-and-recovery.md#finish-the-recovery", run "quoratectl recover";
+        HEALING: Critical, "the controller heals a loss of data",
+            "The cluster has lost data, and new pods wait. The controller is healing it, which usually takes less than a \
+             minute. There is nothing to do.",
+            "docs/operate/backup-and-recovery.md#what-the-controller-does";
         MISSING: Warning, "not all take part",
             "Replicas are missing or do not take part.",
             "docs/operate/alerts.md#quoratereplicamissing";
@@ -274,8 +277,8 @@ checks! {
         REFUSALS: Warning, "pods got no address",
             "ADDs were refused in the last ten minutes.",
             "docs/operate/index.md#a-pod-gets-no-address";
-        RECOVERY_REFUSALS: Note, "only in a recovery that has ended",
-            "ADDs were refused during a recovery that has ended. The runtime repeats them, so there is nothing to do.",
+        RECOVERY_REFUSALS: Note, "only because of a recovery",
+            "ADDs were refused during a recovery. The runtime repeats them, so there is nothing to do.",
             "docs/operate/backup-and-recovery.md";
     }
     "duplicates": "Whether several running pods have one address. It names the pods of the first 100 addresses." {

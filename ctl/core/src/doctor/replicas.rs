@@ -118,6 +118,7 @@ fn presence(survey: &Survey) -> Check {
     let verdict = survey.cluster().verdict();
     let problem = match verdict.as_ref().err().and_then(Error::of_part) {
         None => &problems::MISSING,
+        Some(ClusterError::Healing) => &problems::HEALING,
         Some(ClusterError::NoLeader(..) | ClusterError::Waits(..)) => &problems::NO_LEADER,
         Some(ClusterError::DisksLost { .. }) => &problems::DISKS_LOST,
         Some(ClusterError::Unborn) => &problems::EMPTY,
@@ -156,9 +157,10 @@ pub(super) fn members(survey: &Survey) -> Check {
     });
     let voters = of_members(survey, |member| member.voter.then(|| "voter".to_owned()));
     let too_few = if voters.len() < 3 { voters } else { Vec::new() };
+    let recovering = if survey.heals() { &problems::HEALING } else { &problems::RECOVERING };
     presence(survey)
         .find(&problems::DIFFERENT_DATA, differing(survey))
-        .find(&problems::RECOVERING, is_recovering.then_some(reports))
+        .find(recovering, is_recovering.then_some(reports))
         .find(&problems::CALLS_FAILED, survey.failures.clone())
         .find(&problems::CLOCKS, clocks)
         .find(&problems::NOT_ASKED, unasked(survey))

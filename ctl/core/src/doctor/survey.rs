@@ -171,6 +171,11 @@ impl Survey {
         self.replicas.iter().filter_map(|(_, answer)| answer.as_ref().ok())
     }
 
+    /// Whether the controller takes care of a loss of data, if there is one.
+    pub(super) fn heals(&self) -> bool {
+        self.cluster().heals()
+    }
+
     /// The nodes whose agents have reported in the last minutes.
     pub fn reporting_nodes(&self) -> HashSet<&v1::Node> {
         let agents = self.agents.iter().flatten();

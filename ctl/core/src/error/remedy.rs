@@ -1,12 +1,14 @@
 //! What to do about an error of the service, which does not know this program.
 
 use quorate_client::{CallError, Effect, Reason};
+use quorate_proto::reason::{CAUSE, HEALING};
 use tonic::Code;
 
 /// `None` if the error's own message says what to do.
 pub(super) fn of(error: &CallError) -> Option<&'static str> {
     let Some(reason) = error.reason else { return without_reason(error) };
     match reason {
+        _ if error.metadata.get(CAUSE).is_some_and(|cause| cause == HEALING) => None,
         Reason::PoolNotFound => Some("`quoratectl pool list` shows all pools"),
         Reason::PoolExists => Some("`quoratectl pool show NAME` shows the settings of the pool"),
         Reason::NoLeader | Reason::NoMajority => Some(

@@ -41,6 +41,11 @@ pub enum ClusterError {
          run `quoratectl cluster init`"
     )]
     Unborn,
+    /// Data is lost, and the controller takes care of that.
+    #[error(
+        "the cluster has lost data. The controller is healing it, which usually takes less than a minute"
+    )]
+    Healing,
     /// No replica answers.
     #[error(
         "none of the {0} replicas answers. Check --endpoints, and that the replicas run. Give a \
@@ -128,6 +133,8 @@ pub struct ClusterStatus {
     not_asked: Vec<Member>,
     #[serde(skip)]
     voters: Voters,
+    #[serde(skip)]
+    healing: v1::Healing,
 }
 
 impl ClusterStatus {
@@ -139,6 +146,8 @@ impl ClusterStatus {
         let mut leader: Option<(u64, String)> = None;
         let (mut others, mut recovering) = (PeerReports::default(), false);
         let mut replicas = Vec::with_capacity(answers.len());
+        let statuses = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        let healing = statuses.map(v1::GetStatusResponse::healing).max().unwrap_or_default();
         for (endpoint, answer) in answers {
             let status = match answer {
                 Ok(status) => status,
@@ -167,7 +176,16 @@ impl ClusterStatus {
         let not_asked = not_asked(&members, &replicas);
         let voters = Voters::new(&members, &replicas);
         let incarnation = incarnation.and_then(some);
-        ClusterStatus { cluster_id, incarnation, leader, recovering, replicas, not_asked, voters }
+        ClusterStatus {
+            cluster_id,
+            incarnation,
+            leader,
+            recovering,
+            replicas,
+            not_asked,
+            voters,
+            healing,
+        }
     }
 
     /// Notes for stderr: why replicas did not report, and what the others are waiting for.
@@ -181,11 +199,14 @@ impl ClusterStatus {
         let mut notes: Vec<String> = self.replicas.iter().filter_map(error).collect();
         notes.extend(self.replicas.iter().filter_map(waits));
         if self.recovering {
-            notes.push(
+            let next = match self.heals() {
+                true => "The controller then ends the recovery",
+                false => "`quoratectl recover` shows the progress, and ends the recovery",
+            };
+            notes.push(format!(
                 "the cluster is recovering: it assigns no new address until every node has reported the ones that \
-                 it holds. `quoratectl recover` shows the progress, and ends the recovery"
-                    .to_owned(),
-            );
+                 it holds. {next}"
+            ));
         }
         if self.leader.is_none() {
             let note = |member: &Member| {
@@ -196,8 +217,26 @@ impl ClusterStatus {
         notes
     }
 
+    /// Whether the controller takes care of a loss of data, if there is one.
+    pub(crate) fn heals(&self) -> bool {
+        matches!(self.healing, v1::Healing::Ready | v1::Healing::Busy)
+    }
+
     /// Fails if there is no leader, and says what to do.
     pub fn verdict(self) -> Result<()> {
+        let (heals, is_busy) = (self.heals(), self.healing == v1::Healing::Busy);
+        self.check().map_err(|error| match error {
+            ClusterError::Unborn | ClusterError::DisksLost { .. } if heals => {
+                ClusterError::Healing.into()
+            }
+            ClusterError::NoLeader(..) | ClusterError::Waits(..) if is_busy => {
+                ClusterError::Healing.into()
+            }
+            error => error.into(),
+        })
+    }
+
+    fn check(self) -> Result<(), ClusterError> {
         let (asked, voters) = (self.replicas.len(), self.voters);
         let count = |is: fn(&Replica) -> bool| self.replicas.iter().filter(|one| is(one)).count();
         let answering = count(|replica| replica.report.is_some());
@@ -208,30 +247,28 @@ impl ClusterStatus {
         });
         match self.leader {
             Some(_leader) => Ok(()),
-            None if answering == 0 && refusing > 0 => {
-                Err(ClusterError::Refused(refusing, asked).into())
-            }
+            None if answering == 0 && refusing > 0 => Err(ClusterError::Refused(refusing, asked)),
             None if answering == 0 && untrusted > 0 => {
-                Err(ClusterError::Certificates(untrusted, asked).into())
+                Err(ClusterError::Certificates(untrusted, asked))
             }
-            None if answering == 0 => Err(ClusterError::Unreachable(asked).into()),
+            None if answering == 0 => Err(ClusterError::Unreachable(asked)),
             None if count(|replica| replica.has_role("unborn")) == answering => {
-                Err(ClusterError::Unborn.into())
+                Err(ClusterError::Unborn)
             }
             // If the disks are lost one after the other, the first empty replicas still wait to join the last one.
             None if asked > 1 && count(Replica::is_empty) == asked => {
                 let lost = self.replicas.iter().map(|replica| replica.name.clone()).collect();
-                Err(ClusterError::DisksLost { lost, voters: asked }.into())
+                Err(ClusterError::DisksLost { lost, voters: asked })
             }
             None if !voters.is_majority(voters.all - voters.lost.len()) => {
-                Err(ClusterError::DisksLost { lost: voters.lost, voters: voters.all }.into())
+                Err(ClusterError::DisksLost { lost: voters.lost, voters: voters.all })
             }
             // The others may be gone for good as well: then waiting does not help.
             None if !voters.lost.is_empty() && !voters.is_majority(voters.answering) => {
-                Err(ClusterError::NoLeader(answering, asked).into())
+                Err(ClusterError::NoLeader(answering, asked))
             }
-            None if waiting > 0 => Err(ClusterError::Waits(answering, asked).into()),
-            None => Err(ClusterError::NoLeader(answering, asked).into()),
+            None if waiting > 0 => Err(ClusterError::Waits(answering, asked)),
+            None => Err(ClusterError::NoLeader(answering, asked)),
         }
     }
 }

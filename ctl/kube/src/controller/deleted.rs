@@ -4,9 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::{Node, ObjectReference};
+use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
-use kube::runtime::events::EventType;
 use quorate_client::Reason;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::query;
@@ -15,13 +14,8 @@ use quorate_proto::v1::{self, DeletionReason};
 use quorate_text::words::counted;
 use tokio::time::{sleep, timeout};
 
-use super::nodes::NODES;
+use super::nodes::{self, MAX_READS, NODES};
 use super::{Controller, ControllerError, RETRY};
-
-/// An operator sets this taint to say that the machine is switched off.
-const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
-/// Most whole Nodes that one round reads. In an outage, all nodes are silent.
-const MAX_READS: usize = 100;
 
 /// The fields of a Node that are not in its metadata.
 #[derive(Clone, Debug, Default)]
@@ -54,17 +48,18 @@ struct Memory {
     known: BTreeMap<String, Details>,
     /// The names and machine ids in the last list.
     listed: BTreeSet<(String, String)>,
+    was_recovering: bool,
 }
 
 impl From<Node> for Details {
     fn from(node: Node) -> Details {
-        let taints = node.spec.and_then(|spec| spec.taints).unwrap_or_default();
+        let is_out_of_service = nodes::is_out_of_service(&node);
         let created = node.metadata.creation_timestamp.map(|time| time.0.as_millisecond());
         let machine = node.status.and_then(|status| status.node_info);
         Details {
             resource_version: node.metadata.resource_version.unwrap_or_default(),
             created_ms: created.and_then(|ms| ms.try_into().ok()).unwrap_or_default(),
-            is_out_of_service: taints.iter().any(|taint| taint.key == OUT_OF_SERVICE),
+            is_out_of_service,
             machine_id: machine.map(|info| info.machine_id).unwrap_or_default(),
             has_agent: false,
         }
@@ -77,13 +72,16 @@ pub(super) async fn run(controller: &Controller) {
         // A missing listing is a failure, but none that a second report would explain better.
         drop(nodes.wait_for(Option::is_some).await);
         let result = round(controller, &mut memory).await;
-        sleep(controller.end_round("deleted_nodes", result)).await;
+        let pause = controller.end_round("deleted_nodes", result);
+        // The status has the problems of the other tasks. Those of a recovery should not be shown long after it.
+        sleep(if memory.was_recovering { pause.min(RETRY) } else { pause }).await;
     }
 }
 
-async fn round(controller: &Controller, Memory { known, listed }: &mut Memory) -> Result<()> {
+async fn round(controller: &Controller, memory: &mut Memory) -> Result<()> {
+    let Memory { known, listed, was_recovering } = memory;
     let Controller { kubernetes, session, settings, .. } = controller;
-    controller.standing().await?;
+    *was_recovering = controller.standing().await?.recovering;
     // First, so that the listing has every node that is new in Quorate.
     let mut infos = query::node_infos_of(session, &settings.cluster).await?;
     infos.retain(|info| !info.retired);
@@ -196,9 +194,7 @@ fn name_of(info: &v1::NodeInfo) -> &str {
 }
 
 async fn read(controller: &Controller, name: &str) -> Result<Option<Details>> {
-    let (kubernetes, what) = (&controller.kubernetes, format!("read Node {name}"));
-    let api = kubernetes.cluster_api::<Node>();
-    Ok(kubernetes.request(what, api.get_opt(name)).await?.map(Details::from))
+    Ok(nodes::read(controller, name).await?.map(Details::from))
 }
 
 /// The machines that hold addresses of the node, other than the present one.
@@ -247,13 +243,8 @@ async fn retire(
         "" => "the node".to_owned(),
         id => format!("its earlier machine {id}"),
     };
-    let (api_version, kind, name) =
-        (Some("v1".into()), Some("Node".into()), Some(due.name.clone()));
-    // `kubectl describe node` looks for events whose uid is the name, as those of the kubelet have it.
-    let about =
-        ObjectReference { api_version, kind, uid: name.clone(), name, ..Default::default() };
     let note = format!("Quorate has retired {what}, and released {released}");
-    controller.announce(&about, EventType::Normal, "Retired", &note).await;
+    controller.announce_node(&due.name, "Retired", &note).await;
     Ok(())
 }
 

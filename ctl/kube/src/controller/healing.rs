@@ -3,25 +3,28 @@
 use std::time::Duration;
 
 use clap::Args;
-use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::EventType;
 use quorate_client::Reason;
 use quorate_ctl_core::error::{Error, PartError, Result};
-use quorate_ctl_core::replicas::{look, names};
+use quorate_ctl_core::replicas::{look_with, names};
 use quorate_ctl_core::{parse, query, time};
 use quorate_ctl_recovery::{
-    Awaited, Backup, Ending, Healer, Obstacle, Patience, Reports, Step, take,
+    Awaited, Backup, Ending, Healer, Look, Obstacle, Patience, Reports, Step, take,
 };
+use quorate_proto::v1::{DiskContent, Healing, InspectRequest};
 use tokio::time::{Instant, sleep};
 
 use super::Controller;
-use crate::NAME;
+use super::stranded::Stranded;
 use crate::settings::SettingsSecrets;
 
 /// Pause between two looks at the replicas.
 const PAUSE: Duration = Duration::from_secs(2);
 /// How long a recovery waits for the other tasks. Addresses never depend on them for longer.
 const CATCH_UP: Duration = Duration::from_secs(30);
+/// How long a replica may take to answer a look. One on a dead node would slow every step down.
+const LOOK: Duration = Duration::from_secs(2);
+/// After this time, a healing is not likely to end without an operator.
+const USUAL: Duration = Duration::from_secs(180);
 
 /// The flags of `quoratectl controller` for a loss of the disks.
 #[derive(Debug, Args)]
@@ -33,15 +36,20 @@ pub(super) struct HealingArgs {
     /// Leave every recovery to quoratectl recover
     #[arg(long)]
     pub(super) no_healing: bool,
-    /// How long a majority of the replicas must be empty before a new cluster is formed
-    #[arg(long, default_value = "30s", value_parser = parse::duration, value_name = "DURATION")]
+    /// How long a majority of the replicas must be empty before a new cluster is formed. A silent replica is waited for three
+    /// times as long
+    #[arg(long, default_value = "10s", value_parser = parse::duration, value_name = "DURATION")]
     heal_after: Duration,
-    /// How long a recovery waits for a node that is down or deleted, and whose addresses are unknown
+    /// How long a recovery waits for a node whose addresses are unknown. With cluster version 5, it does not wait for one
+    /// that is down or deleted
     #[arg(long, default_value = "5m", value_parser = parse::duration, value_name = "DURATION")]
     skip_after: Duration,
     /// Never go on without such a node
     #[arg(long)]
     no_skipping: bool,
+    /// How long the node of a replica's volume must have been gone before the replica gets a new volume
+    #[arg(long, default_value = "5m", value_parser = parse::duration, value_name = "DURATION")]
+    replace_after: Duration,
     /// For tests: the time in which every agent calls
     #[arg(long, hide = true, default_value = "20s", value_parser = parse::duration)]
     agents_call_within: Duration,
@@ -52,19 +60,23 @@ pub(super) struct HealingArgs {
 
 /// Why the cluster assigns no addresses yet.
 #[derive(Debug, thiserror::Error)]
-enum Waiting {
-    #[error("{0}. `quoratectl recover` shows what you can do")]
+enum Cause {
+    #[error(transparent)]
     Obstacle(Obstacle),
     #[error(
-        "the recovery waits for nodes that are ready, but have not reported: {0}. Read the logs of their agents. \
-         `quoratectl recover` can go on without them"
+        "the recovery waits for nodes that are ready, but have not reported: {0}. Their agents' logs may say why"
     )]
     ReadyNodes(String),
-    #[error(
-        "the recovery waits for nodes that are down or deleted, and whose addresses are unknown: {0}. `quoratectl recover` \
-         can go on without them"
-    )]
+    #[error("the recovery waits for nodes whose addresses are unknown: {0}")]
     UnknownNodes(String),
+}
+
+/// A cause, with advice only if the controller cannot go on by itself.
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}{}", if *.is_stuck { ". `quoratectl recover` shows what you can do" } else { "" })]
+struct Waiting {
+    cause: Cause,
+    is_stuck: bool,
 }
 
 impl PartError for Waiting {}
@@ -73,20 +85,37 @@ impl PartError for Waiting {}
 struct Task<'a> {
     controller: &'a Controller,
     healer: Healer,
+    stranded: Stranded,
     started: Instant,
     /// When the other tasks were told of the present recovery.
     announced: Instant,
+    /// What the next look tells the replicas.
+    healing: Healing,
+    /// When the present loss was first seen.
+    lost: Option<Instant>,
+    /// The last wait that has become an event.
+    told: String,
 }
 
 pub(super) async fn run(controller: &Controller, mut secrets: SettingsSecrets) {
     let flags = &controller.settings.healing;
     let patience = Patience {
         for_disks: flags.heal_after,
+        for_replicas: flags.heal_after.saturating_mul(3),
         for_agents: flags.agents_call_within,
         for_unknown: (!flags.no_skipping).then_some(flags.skip_after),
     };
     let (healer, now) = (Healer::new(&controller.settings.cluster, patience), Instant::now());
-    let mut task = Task { controller, healer, started: now, announced: now };
+    let mut task = Task {
+        controller,
+        healer,
+        stranded: Stranded::default(),
+        started: now,
+        announced: now,
+        healing: Healing::Unspecified,
+        lost: None,
+        told: String::new(),
+    };
     loop {
         let result = match Box::pin(task.round(&mut secrets)).await {
             // Another controller or a person was faster.
@@ -99,26 +128,69 @@ pub(super) async fn run(controller: &Controller, mut secrets: SettingsSecrets) {
 
 impl Task<'_> {
     async fn round(&mut self, secrets: &mut SettingsSecrets) -> Result<()> {
-        let (look, replicas) = look(&self.controller.session).await?;
+        let Controller { session, settings, .. } = self.controller;
+        // Unless this round gets far enough to know better, the replicas stop trusting the controller's word.
+        let request = InspectRequest { healing: std::mem::take(&mut self.healing).into() };
+        let (look, replicas) = look_with(session, request, LOOK).await?;
+        let replaced =
+            Box::pin(self.stranded.check(self.controller, &look, settings.healing.replace_after))
+                .await;
         let works = look.leader().is_some_and(|leader| !leader.recovering);
         let stored = if works { None } else { secrets.read().await? };
-        match self.healer.next_step(&look, stored.map(Backup::head), self.started.elapsed()) {
-            Step::Nothing => Ok(()),
-            Step::Wait(obstacle) => Err(Waiting::Obstacle(obstacle).into()),
+        let step = self.healer.next_step(&look, stored.map(Backup::head), self.started.elapsed());
+        self.assess(&look, &step, stored.is_some());
+        let cause = match step {
+            Step::Nothing => return replaced,
+            Step::Wait(obstacle) => Some(Cause::Obstacle(obstacle)),
             Step::AwaitReports => {
                 let state = look.leader().and_then(|leader| leader.state.as_ref());
-                self.await_reports(state.map_or("", |it| &it.incarnation)).await
+                self.await_reports(state.map_or("", |it| &it.incarnation)).await?
             }
             step => {
                 let note = format!("the replicas have lost data: {step}");
                 take(step, &replicas, stored.map_or(&[], std::slice::from_ref)).await?;
-                self.announce("Healing", &note).await;
-                Ok(())
+                self.controller.announce_replicas("Healing", &note).await;
+                None
             }
+        };
+        let Some(cause) = cause else { return Ok(()) };
+        let waiting = Waiting { cause, is_stuck: self.healing == Healing::Stuck };
+        let note = waiting.to_string();
+        if self.lost.is_some() && std::mem::replace(&mut self.told, note.clone()) != note {
+            self.controller.announce_replicas("HealingWaits", &note).await;
         }
+        Err(waiting.into())
     }
 
-    async fn await_reports(&mut self, incarnation: &str) -> Result<()> {
+    /// Notes whether data is lost, and whether the controller can heal that alone.
+    fn assess(&mut self, look: &Look, step: &Step, has_settings: bool) {
+        if *step == Step::Nothing {
+            (self.healing, self.lost) = (Healing::Ready, None);
+            self.told.clear();
+            return;
+        }
+        // Empty replicas are a new installation, unless something shows an earlier one.
+        let was_used = has_settings || look.answers().iter().any(|it| it.caller.is_some());
+        let lacks_data = look.answers().iter().any(|it| it.disk() != DiskContent::InUse);
+        if look.leader().is_some() || was_used && lacks_data {
+            self.lost.get_or_insert_with(Instant::now);
+        }
+        let is_hopeless = !has_settings
+            || matches!(step, Step::Wait(Obstacle::OldRecovery | Obstacle::Version { .. }));
+        self.healing = match step {
+            _ if is_hopeless || self.lost.is_some_and(|since| since.elapsed() > USUAL) => {
+                Healing::Stuck
+            }
+            // These replicas may return with their data.
+            Step::Wait(Obstacle::NoAnswer | Obstacle::Silent(_) | Obstacle::NoLeader) => {
+                Healing::Ready
+            }
+            _ => Healing::Busy,
+        };
+    }
+
+    /// Ends the recovery, or returns what it waits for, if that is more than the usual calls.
+    async fn await_reports(&mut self, incarnation: &str) -> Result<Option<Cause>> {
         let Controller { session, catch_up, .. } = self.controller;
         if catch_up.ask(incarnation) {
             self.announced = Instant::now();
@@ -126,11 +198,11 @@ impl Task<'_> {
         let (known, lists) = (query::node_infos(session).await?, query::node_lists(session).await?);
         match self.healer.ending(&known, &lists, self.started.elapsed()) {
             Ok(ending) if catch_up.is_done() || self.announced.elapsed() > CATCH_UP => {
-                self.end(ending).await
+                self.end(ending).await.map(|()| None)
             }
-            Ok(_) | Err(Awaited::Calls) => Ok(()),
-            Err(Awaited::ReadyNodes(nodes)) => Err(Waiting::ReadyNodes(names(&nodes)).into()),
-            Err(Awaited::UnknownNodes(nodes)) => Err(Waiting::UnknownNodes(names(&nodes)).into()),
+            Ok(_) | Err(Awaited::Calls) => Ok(None),
+            Err(Awaited::ReadyNodes(nodes)) => Ok(Some(Cause::ReadyNodes(names(&nodes)))),
+            Err(Awaited::UnknownNodes(nodes)) => Ok(Some(Cause::UnknownNodes(names(&nodes)))),
         }
     }
 
@@ -156,18 +228,7 @@ impl Task<'_> {
             note +=
                 &format!(". It has gone on without {}: see `quoratectl doctor`", names(&skipped));
         }
-        self.announce("Healed", &note).await;
+        self.controller.announce_replicas("Healed", &note).await;
         Ok(())
-    }
-
-    async fn announce(&self, reason: &str, note: &str) {
-        let replicas = ObjectReference {
-            api_version: Some("apps/v1".to_owned()),
-            kind: Some("StatefulSet".to_owned()),
-            name: Some(NAME.to_owned()),
-            namespace: Some(self.controller.kubernetes.namespace.clone()),
-            ..ObjectReference::default()
-        };
-        self.controller.announce(&replicas, EventType::Warning, reason, note).await;
     }
 }

@@ -21,15 +21,17 @@ use quorate_text::words::escape;
 use tokio::net::TcpListener;
 
 /// The values of the label `change`.
-const CHANGES: [&str; 9] = [
+const CHANGES: [&str; 11] = [
     "applied",
     "deleted",
     "status_written",
     "labels_copied",
     "node_retired",
+    "node_released",
     "subnets_released",
     "settings_kept",
     "healed",
+    "volume_replaced",
     "slice_written",
 ];
 

@@ -86,6 +86,11 @@ impl<T: Facts> Mirror<T> {
         self.0.borrow().clone().ok_or(ControllerError::Unlisted(plural))
     }
 
+    /// The facts of one object, if the present listing has it.
+    pub(super) fn get(&self, key: &str) -> Option<Arc<T>> {
+        self.0.borrow().as_ref()?.get(key).cloned()
+    }
+
     /// Wakes its holder for news.
     pub(super) fn subscribe(&self) -> watch::Receiver<Option<Listing<T>>> {
         self.0.subscribe()

@@ -1,8 +1,9 @@
 //! `quoratectl controller`: keeps Quorate in step with one Kubernetes cluster. No address depends on it.
 //!
 //! - `mirror`: what a watch knows of one kind of object; `nodes`: that of the Nodes.
-//! - `objects`, `labels`, `deleted`, `names`: the tasks of every day. Each works in rounds.
+//! - `objects`, `labels`, `deleted`, `switched_off`, `names`: the tasks of every day. Each works in rounds.
 //! - `settings`, `node_list`, `healing`: the tasks for a loss of the disks; `shown` and `catch_up` serve the last two.
+//! - `stranded`: the part of `healing` that replaces the volume of a replica whose node is gone.
 //! - `health`: the result of the last rounds, over HTTP.
 //!
 //! **Invariant:** a mirror only decides what to look at. Before a task changes anything, it asks the API server again. So
@@ -20,6 +21,8 @@ mod nodes;
 mod objects;
 mod settings;
 mod shown;
+mod stranded;
+mod switched_off;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -42,8 +45,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::Kubernetes;
 use crate::settings::SettingsSecrets;
+use crate::{Kubernetes, NAME};
 use catch_up::CatchUp;
 use health::Health;
 use mirror::Mirror;
@@ -66,7 +69,7 @@ const MAX_NOTE: usize = 1024;
 /// Run the controller of a Kubernetes cluster; the Helm chart does this for you
 ///
 /// It makes pools and reservations match their objects, copies the labels of nodes that pools use, reports
-/// the nodes that Kubernetes no longer has, heals a loss of the replicas' disks, and can give pods DNS names.
+/// the nodes that Kubernetes no longer has, releases the addresses of those that are out of service, heals a loss of the replicas' disks, and can give pods DNS names.
 /// See docs/operate/controller.md in the manual.
 #[derive(Debug, Args)]
 // The chart's `extraArgs` can repeat a flag.
@@ -91,6 +94,9 @@ pub struct ControllerArgs {
     /// Leave the empty subnets of deleted nodes with them
     #[arg(long)]
     keep_subnets: bool,
+    /// Leave their addresses with nodes that have the taint node.kubernetes.io/out-of-service
+    #[arg(long)]
+    keep_out_of_service: bool,
     /// Retire deleted nodes. Only for machines that are destroyed with their Node
     #[arg(long)]
     retire_nodes: bool,
@@ -187,6 +193,7 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
         _ = terminate.recv() => {}
         () = Box::pin(nodes::follow(controller)) => {}
         () = Box::pin(deleted::run(controller)) => {}
+        () = Box::pin(switched_off::run(controller)) => {}
         () = Box::pin(labels::run(controller)), if labels => {}
         () = Box::pin(objects::run(controller)), if pools => {}
         () = Box::pin(names::run(controller)), if names => {}
@@ -250,6 +257,28 @@ impl Controller {
         if let Err(error) = sent.await {
             tracing::warn!(%error, "an event is lost");
         }
+    }
+
+    /// The same for an event of a Node.
+    async fn announce_node(&self, name: &str, reason: &str, note: &str) {
+        let (api_version, kind, name) =
+            (Some("v1".into()), Some("Node".into()), Some(name.to_owned()));
+        // `kubectl describe node` looks for events whose uid is the name, as those of the kubelet have it.
+        let about =
+            ObjectReference { api_version, kind, uid: name.clone(), name, ..Default::default() };
+        self.announce(&about, EventType::Normal, reason, note).await;
+    }
+
+    /// The same for a warning about the replicas.
+    async fn announce_replicas(&self, reason: &str, note: &str) {
+        let replicas = ObjectReference {
+            api_version: Some("apps/v1".to_owned()),
+            kind: Some("StatefulSet".to_owned()),
+            name: Some(NAME.to_owned()),
+            namespace: Some(self.kubernetes.namespace.clone()),
+            ..ObjectReference::default()
+        };
+        self.announce(&replicas, EventType::Warning, reason, note).await;
     }
 }
 

@@ -13,6 +13,7 @@ use quorate_proto::limits::{MAX_SHOWN, MAX_SHOWN_IN_LIST};
 use quorate_proto::v1::{self, CertificateKind, NodeCondition, ReportStanding};
 use tokio::time::sleep;
 
+use super::nodes::read;
 use super::{Controller, shown};
 use crate::installation::{is_ready, linux_name};
 
@@ -76,17 +77,12 @@ async fn look_at(
     is_revoked: bool,
     room: usize,
 ) -> Result<()> {
-    let (kubernetes, api) = (&controller.kubernetes, controller.kubernetes.cluster_api::<Node>());
-    let Some(found) =
-        kubernetes.request(format!("read Node {}", node.name), api.get_opt(&node.name)).await?
-    else {
-        return Ok(());
-    };
+    let Some(found) = read(controller, &node.name).await? else { return Ok(()) };
     if is_ready(&found) && !is_revoked {
         node.set_condition(NodeCondition::Ready);
         return Ok(());
     }
-    let shown = shown::on_node(kubernetes, &node.name).await?;
+    let shown = shown::on_node(&controller.kubernetes, &node.name).await?;
     node.addresses = shown.addresses.iter().take(room).map(ToString::to_string).collect();
     node.set_condition(match shown.may_lack_some || shown.addresses.len() > room {
         true => NodeCondition::AddressesUnknown,

@@ -5,12 +5,18 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::ObjectMeta;
 use kube::core::PartialObjectMeta;
+use quorate_ctl_core::error::Result;
 
 use super::mirror::Facts;
 use super::{Controller, Keys};
 
 /// Their name in messages and metrics.
 pub(super) const NODES: &str = "nodes";
+
+/// An operator sets this taint to say that the machine is switched off.
+const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+/// Most whole Nodes that one round reads. In an outage, all nodes are silent.
+pub(super) const MAX_READS: usize = 100;
 
 /// Labels by their keys.
 pub(super) type Labels = BTreeMap<String, String>;
@@ -31,6 +37,17 @@ impl Facts for NodeFacts {
 /// The labels of a Node that have one of the keys.
 pub(super) fn labels_of(node: ObjectMeta, keys: &Keys) -> Labels {
     node.labels.into_iter().flatten().filter(|(key, _)| keys.contains(key)).collect()
+}
+
+/// A whole Node, from the API server.
+pub(super) async fn read(controller: &Controller, name: &str) -> Result<Option<Node>> {
+    let (kubernetes, what) = (&controller.kubernetes, format!("read Node {name}"));
+    Ok(kubernetes.request(what, kubernetes.cluster_api().get_opt(name)).await?)
+}
+
+pub(super) fn is_out_of_service(node: &Node) -> bool {
+    let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    taints.any(|taint| taint.key == OUT_OF_SERVICE)
 }
 
 /// Keeps the mirror current, and lists again when other keys are wanted.

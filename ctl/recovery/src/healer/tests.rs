@@ -12,7 +12,12 @@ fn at(seconds: u64) -> Duration {
 fn healer() -> Healer {
     Healer::new(
         "east",
-        Patience { for_disks: at(30), for_agents: at(20), for_unknown: Some(at(300)) },
+        Patience {
+            for_disks: at(10),
+            for_replicas: at(30),
+            for_agents: at(20),
+            for_unknown: Some(at(300)),
+        },
     )
 }
 
@@ -70,29 +75,60 @@ fn a_replica_that_sets_its_data_aside_is_waited_for_but_not_for_ever() {
         let healer = &mut healer();
         next(healer, Some(lost.clone()), 0);
         assert!(matches!(next(healer, Some(lost.clone()), 100), Step::SetAside(_)));
-        assert_eq!(next(healer, None, 129), Step::Wait(Obstacle::Silent(vec!["c".into()])));
+        assert_eq!(next(healer, None, 129), Step::Wait(Obstacle::Starting(vec!["c".into()])));
         assert_eq!(next(healer, returned, seconds), Step::AwaitReports);
     }
 }
 
 #[test]
-fn all_replicas_must_answer_as_lost_for_the_whole_time() {
+fn a_cluster_is_formed_once_it_has_been_lost_and_each_silent_replica_was_waited_for() {
     let (lost, one_silent) =
         (Look::new(["a", "b", "c"].map(empty)), Look::new(["a", "b"].map(empty)));
     let (mut healer, working) = (healer(), leader(false, None));
     for (look, seconds, forms) in [
         (&lost, 0, false),
-        (&one_silent, 40, false),
-        (&lost, 41, false),
-        (&lost, 70, false),
-        (&lost, 71, true),
-        (&one_silent, 72, false),
-        (&lost, 73, true),
-        (&working, 74, false),
-        (&lost, 75, false),
+        (&lost, 9, false),
+        (&one_silent, 10, false),
+        (&lost, 11, true),
+        (&one_silent, 12, false),
+        (&one_silent, 41, false),
+        (&one_silent, 42, true),
+        (&working, 43, false),
+        (&one_silent, 44, false),
+        (&one_silent, 73, false),
+        (&one_silent, 74, true),
     ] {
         let step = healer.next_step(look, Some(&settings(9)), at(seconds));
         assert_eq!(matches!(step, Step::Form { .. }), forms, "second {seconds}: {step:?}");
+    }
+}
+
+#[test]
+fn no_cluster_is_formed_while_the_silent_replicas_may_be_one() {
+    let voters = ["a", "b", "c", "d", "e"].map(str::to_owned).into();
+    for (answering, kept) in
+        [(&["a"][..], settings(9)), (&["a", "b"], BackupHead { voters, ..settings(9) })]
+    {
+        let (mut healer, look) = (healer(), Look::new(answering.iter().copied().map(empty)));
+        for seconds in [0, 999, 9_999] {
+            let step = healer.next_step(&look, Some(&kept), at(seconds));
+            assert_eq!(step, Step::Wait(Obstacle::Silent(look.silent())));
+        }
+    }
+}
+
+#[test]
+fn with_version_5_only_a_node_that_may_run_gets_the_long_wait() {
+    let mut answers = recovering().answers().to_vec();
+    answers.iter_mut().flat_map(|it| &mut it.state).for_each(|state| state.version = 5);
+    let mut healer = healer();
+    healer.next_step(&Look::new(answers), Some(&settings(9)), at(0));
+    for (cluster, condition, expected) in
+        [("east", Some(AddressesUnknown), 20), ("east", None, 20), ("west", None, 300)]
+    {
+        let silent = info(node(cluster, "b"), ReportStanding::Silent);
+        let first = (0..1_000).find(|it| ending(&healer, &silent, condition, *it).is_ok());
+        assert_eq!(first, Some(expected), "{cluster} {condition:?}");
     }
 }
 

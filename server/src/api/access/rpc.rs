@@ -91,6 +91,8 @@ impl Rpc {
             | Rpc::PublishDeletedNodes
             | Rpc::PublishNodeList
             | Rpc::RetireDeletedNode
+            | Rpc::AskAboutNodes
+            | Rpc::ReleaseNode
             | Rpc::ReleaseSubnets => &[Admin, Controller],
             // Only the controller that heals.
             Rpc::Inspect

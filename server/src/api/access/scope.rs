@@ -59,12 +59,13 @@ scoped! { ReportRequest: |it| {
     once(Scope::Node(it.node.as_ref())).chain(reported)
 } }
 scoped! { PingRequest: |it| it.node.iter().map(|node| Scope::Node(Some(node))) }
-scoped! { PublishDeletedNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
+scoped! { PublishDeletedNodesRequest AskAboutNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
 scoped! { ListNodesRequest: |it| once(if it.cluster.is_empty() { Scope::Healing } else { Scope::Cluster(&it.cluster) }) }
 scoped! { PublishNodeListRequest: |it| once(Scope::Cluster(it.list.as_ref().map_or("", |list| &list.cluster))) }
 scoped! { InspectRequest CloseRecoveryRequest SetDataAsideRequest UploadBackupRequest: |_| once(Scope::Healing) }
 scoped! { FormClusterRequest NextNodeListRequest SkipSilentNodeRequest FinishHealingRequest: |_| once(Scope::Healing) }
 scoped! { LabelNodeRequest ListLabelsRequest RetireDeletedNodeRequest ReleaseSubnetsRequest: |it| once(cluster_of(&it.node)) }
+scoped! { ReleaseNodeRequest: |it| once(cluster_of(&it.node)) }
 // Every controller must know which labels the pools use.
 scoped! { ListPoolsRequest: |_| empty() }
 scoped! { ApplyPoolsRequest: |it| once(if it.prune { Scope::Cluster("") } else { Scope::Pools }) }

@@ -72,6 +72,7 @@ impl Handler for v1::GetStatusRequest {
             },
             last_backup_wall_ms,
             last_backup_place,
+            healing: edge.healing().into(),
             backup_max_age_ms: edge.expects_backup_s * 1_000,
             missing_pools: edge
                 .replica

@@ -35,6 +35,7 @@ impl Handler for v1::InspectRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
+        edge.controllers.hear_healing(self.healing(), edge.uptime());
         let replica = &edge.replica;
         let leads = replica.read_barrier(Moment::<RT>::now() + CONFIRM_TIMEOUT).await.is_ok();
         let (header, cluster) = edge.read(|state| state.cluster().clone());

@@ -1,4 +1,4 @@
-//! Allocations, by attachment, by pod interface and by virtual machine.
+//! Allocations, by attachment, by pod interface, by identity and by virtual machine.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -9,11 +9,12 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::index::counts::remove_from;
+use crate::index::hashed::hash;
 use crate::index::packed;
 use crate::index::packed::{Fields, Packed, PoolAddress};
-use crate::index::vm::Vm;
+use crate::index::vm::{Vm, returning};
 use crate::model::record::Allocation;
-use crate::model::types::{AttachmentKey, NodeKey, PoolKey, Revision};
+use crate::model::types::{AttachmentKey, NodeKey, Pod, PoolKey, Revision};
 
 /// All allocations, packed. The sets share the bytes and order them by parts of themselves: copies
 /// of the keys of a million allocations would double the memory.
@@ -23,6 +24,8 @@ pub(crate) struct Allocations {
     /// Allocations of pods with a uid. A pod interface has at most one
     /// (docs/develop/semantics.md#one-pod-interface-one-address).
     by_pod: BTreeSet<ByPod>,
+    /// Allocations of pods that are expected to return, by a hash of their identity. `None` only begins a search.
+    by_identity: BTreeSet<(u64, Option<ByAttachment>)>,
     /// Allocations of launcher pods, in the order of their last changes.
     by_vm: BTreeMap<Vm, BTreeSet<Launcher>>,
     /// Number of addresses in use that each pool has given. A shared one counts for each pod.
@@ -46,12 +49,11 @@ impl Allocations {
         if let Some(twice) = by_pod.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(twice[1].packed.clone());
         }
-        let mut by_vm: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        for (vm, entry) in all.iter().filter_map(launcher) {
-            by_vm.entry(vm).or_default().insert(entry);
-        }
-        let by_attachment = all.into_iter().map(ByAttachment).collect();
-        Ok(Allocations { by_attachment, by_pod: by_pod.into_iter().collect(), by_vm, given })
+        let mut new =
+            Allocations { by_pod: by_pod.into_iter().collect(), given, ..Default::default() };
+        all.iter().for_each(|packed| new.add_returning(packed));
+        new.by_attachment = all.into_iter().map(ByAttachment).collect();
+        Ok(new)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -120,6 +122,14 @@ impl Allocations {
         self.by_pod.get(wanted).map(|entry| entry.packed.unpack())
     }
 
+    /// The allocations of the pods with the identity of this one, and perhaps of others.
+    pub(crate) fn of_identity(&self, pod: &Pod) -> impl Iterator<Item = &Packed> + use<'_> {
+        identity_hash(pod).into_iter().flat_map(|hash| {
+            let alike = self.by_identity.range((hash, None)..).take_while(move |it| it.0 == hash);
+            alike.filter_map(|(_, entry)| Some(&entry.as_ref()?.0))
+        })
+    }
+
     /// The virtual machines that have launcher pods.
     pub(crate) fn vms(&self) -> impl Iterator<Item = &Vm> {
         self.by_vm.keys()
@@ -141,17 +151,31 @@ impl Allocations {
         if let Some(entry) = old.as_ref().and_then(ByPod::new) {
             self.by_pod.remove(&entry);
         }
-        if let Some((vm, entry)) = old.as_ref().and_then(launcher) {
-            remove_from(&mut self.by_vm, &vm, &entry);
-        }
-        if let Some((vm, entry)) = new.and_then(launcher) {
-            self.by_vm.entry(vm).or_default().insert(entry);
+        if let Some(old) = &old {
+            self.remove_returning(old);
         }
         if let Some(new) = new {
+            self.add_returning(new);
             self.by_attachment.insert(ByAttachment(new.clone()));
             self.by_pod.extend(ByPod::new(new));
         }
         old
+    }
+
+    fn add_returning(&mut self, packed: &Packed) {
+        let Some((hash, vm, revision)) = returning_keys(packed) else { return };
+        self.by_identity.insert((hash, Some(ByAttachment(packed.clone()))));
+        if let Some(vm) = vm {
+            self.by_vm.entry(vm).or_default().insert((revision, ByAttachment(packed.clone())));
+        }
+    }
+
+    fn remove_returning(&mut self, packed: &Packed) {
+        let Some((hash, vm, revision)) = returning_keys(packed) else { return };
+        self.by_identity.remove(&(hash, Some(ByAttachment(packed.clone()))));
+        if let Some(vm) = vm {
+            remove_from(&mut self.by_vm, &vm, &(revision, ByAttachment(packed.clone())));
+        }
     }
 
     /// Updates the counters of pools after addresses were released and assigned.
@@ -176,9 +200,14 @@ impl Allocations {
 /// The allocation of a launcher pod, with the revision of its last change.
 type Launcher = (Revision, ByAttachment);
 
-fn launcher(packed: &Packed) -> Option<(Vm, Launcher)> {
-    let Allocation { attachment, pod, revision, .. } = packed.unpack_launcher()?;
-    Some((Vm::of(&attachment, &pod)?, (revision, ByAttachment(packed.clone()))))
+/// What the indexes need of a pod that is expected to return.
+fn returning_keys(packed: &Packed) -> Option<(u64, Option<Vm>, Revision)> {
+    let Allocation { attachment, pod, revision, .. } = packed.unpack_returning()?;
+    Some((identity_hash(&pod)?, Vm::of(&attachment, &pod), revision))
+}
+
+fn identity_hash(pod: &Pod) -> Option<u64> {
+    returning(pod).map(|identity| hash(&(&pod.namespace, identity.name)))
 }
 
 /// An allocation, ordered by its attachment.

@@ -375,7 +375,7 @@ pub enum Refusal {
     )]
     UnknownNode(NodeKey),
     /// The node has got an address after the leader had found it silent.
-    #[error("node {0} has just got an address, so it is not retired")]
+    #[error("node {0} has just got an address, so it keeps its addresses")]
     NodeInUse(NodeKey),
     /// The address of a gateway or next hop is in use.
     #[error(

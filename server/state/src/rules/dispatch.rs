@@ -47,6 +47,7 @@ impl Apply<'_> {
             Command::RetireNode { node, machine_id, silent_at } => {
                 self.retire_node(node, machine_id.as_deref(), *silent_at)
             }
+            Command::ReleaseNode { node, silent_at } => self.release_node(node, *silent_at),
             Command::ReleaseSubnets(node) => self.release_subnets(node),
             Command::AcceptNode { node, machine_id } => self.accept_node(node, machine_id),
             Command::CreatePool(spec) => self.create_pool(spec),

@@ -8,9 +8,13 @@ use quorate_proto::identity::{Identity, Origin, is_cut};
 use crate::index::packed::Packed;
 use crate::index::state::State;
 use crate::index::vm::{Vm, is_same_interface, returning};
+use crate::model::command::Allocate;
 use crate::model::record::{Allocation, Rank, Waiter};
 use crate::model::replay::Old;
 use crate::model::types::{AttachmentKey, Pod};
+
+/// Most allocations of one identity that count as predecessors. Many pods can have one configured identity.
+const MAX_PREDECESSORS: usize = 64;
 
 impl State {
     /// The identity of a pod, if it is expected to return.
@@ -43,6 +47,24 @@ impl State {
     pub fn returning_identity(&self, attachment: &AttachmentKey, pod: &Pod) -> Option<String> {
         let identity = self.identity(pod)?;
         Some(format!("{}/{}/{}", attachment.node.cluster, pod.namespace, identity.name))
+    }
+
+    /// The allocations on other nodes whose addresses this request could get, if they had ended. None if it needs no new address.
+    pub fn predecessors(&self, request: &Allocate) -> Vec<Arc<Allocation>> {
+        let Allocate { attachment, pod, live_migration, .. } = request;
+        let has_own = self.allocations.get(attachment).is_some()
+            || self.allocations.of_pod(attachment, &pod.uid).is_some();
+        if has_own || *live_migration && self.vm(attachment, pod).is_some() {
+            return Vec::new();
+        }
+        let identity = self.returning_identity(attachment, pod);
+        let is_predecessor = |other: &Arc<Allocation>| {
+            other.attachment.node != attachment.node
+                && is_same_interface(&other.attachment, attachment)
+                && self.returning_identity(&other.attachment, &other.pod) == identity
+        };
+        let alike = self.allocations.of_identity(pod).take(MAX_PREDECESSORS);
+        alike.map(Packed::unpack).filter(is_predecessor).collect()
     }
 
     /// The uid under which a pod finds its cooling addresses. One that would be [stored](Waiter::stored) like an

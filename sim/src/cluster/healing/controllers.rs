@@ -18,6 +18,7 @@ use crate::wire::CLUSTER;
 
 const WAITS_FOR: Patience = Patience {
     for_disks: Duration::from_millis(800),
+    for_replicas: Duration::from_millis(1_600),
     for_agents: Duration::from_millis(500),
     for_unknown: Some(Duration::from_secs(5)),
 };
@@ -32,11 +33,14 @@ pub(super) struct Controllers<'a> {
     kept: RefCell<Option<BackupFile>>,
     /// The other Kubernetes cluster has a controller too.
     west_has_list: bool,
+    /// How many steps they have begun.
+    pub(super) steps: Cell<u32>,
 }
 
 impl<'a> Controllers<'a> {
     pub(super) fn new(cluster: &'a Cluster, machines: &'a Machines) -> Self {
-        Controllers { cluster, machines, kept: RefCell::default(), west_has_list: chance(50) }
+        let (kept, steps) = Default::default();
+        Controllers { cluster, machines, kept, west_has_list: chance(50), steps }
     }
 
     pub(super) fn kept(&self) -> Option<BackupFile> {
@@ -102,7 +106,9 @@ impl<'a> Controllers<'a> {
         loop {
             world::pause(100, 400).await;
             let (look, kept, crashes_before) = (caller.look().await, self.kept(), crashes.get());
-            match healer.next_step(&look, kept.as_ref().map(BackupFile::head), now()) {
+            let step = healer.next_step(&look, kept.as_ref().map(BackupFile::head), now());
+            self.steps.update(|it| it + u32::from(!matches!(step, Step::Nothing | Step::Wait(_))));
+            match step {
                 Step::AwaitReports => drop(
                     world::timeout(PATIENCE, self.end_recovery(caller, &healer, &crashes)).await,
                 ),

@@ -34,10 +34,14 @@ const CUT_OFF: &str = "healing: the controllers reach only an empty minority";
 const MOST: &str = "healing: a majority of the disks is lost";
 const LIVES_ON: &str = "healing: a replica with its disk lives on behind a partition";
 const ALL: &str = "healing: all disks are lost";
+const SILENT: &str = "healing: a replica with its disk returns during a step";
+const WITHOUT: &str = "healing: it ends while a replica is silent";
 const OLD: &str = "healing: all disks go back in time";
 const REPLACED: &str = "healing: the replaced cluster runs again";
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 9] = [
+pub(crate) const STEPS: [&str; 11] = [
+    SILENT,
+    WITHOUT,
     CUT_OFF,
     MOST,
     LIVES_ON,
@@ -86,7 +90,9 @@ impl Healing<'_> {
             self.machines.set_last(condition).await;
             let (kind, old_disks) = match replaced.take().filter(|_| chance(40)) {
                 Some(disks) => (REPLACED, disks),
-                None => (any_of(&[CUT_OFF, MOST, LIVES_ON, ALL, OLD]), copies.clone()),
+                None => {
+                    (any_of(&[CUT_OFF, MOST, LIVES_ON, SILENT, SILENT, ALL, OLD]), copies.clone())
+                }
             };
             Box::pin(self.lose(kind, &old_disks)).await?;
             if condition == Condition::Broken {
@@ -131,7 +137,7 @@ impl Healing<'_> {
         world::rng(|rng| seats.shuffle(rng));
         seats.truncate(match kind {
             CUT_OFF => size / 2,
-            MOST | LIVES_ON => world::rng(|rng| rng.random_range(size / 2 + 1..size)),
+            MOST | LIVES_ON | SILENT => world::rng(|rng| rng.random_range(size / 2 + 1..size)),
             _ => size,
         });
         cluster.end(&seats, Crash::Process, AWAY);
@@ -147,18 +153,38 @@ impl Healing<'_> {
             cluster.initialize(false).await?;
         }
         let faults = async {
-            if ![CUT_OFF, LIVES_ON].contains(&kind) {
+            if ![CUT_OFF, LIVES_ON, SILENT].contains(&kind) {
                 return cluster.cause_faults().await;
             }
             cluster.cut_off(|name| {
                 (0..size).any(|seat| !seats.contains(&seat) && cluster.address(seat) == **name)
             });
         };
-        world::timeout(TROUBLE, join(faults, self.controllers.interfere()))
-            .await
-            .unwrap_or_default();
+        if kind == SILENT {
+            faults.await;
+            self.until_any_step().await;
+        } else {
+            let trouble = join(faults, self.controllers.interfere());
+            world::timeout(TROUBLE, trouble).await.unwrap_or_default();
+        }
         cluster.cut_off(|_| false);
         Ok(())
+    }
+
+    /// Returns during a random step of the controllers, or after the last one.
+    async fn until_any_step(&self) {
+        let steps = &self.controllers.steps;
+        let wanted = steps.get() + any_of(&[1, 2, 3, 4, 5, 6, 8, 100]);
+        let reached = async {
+            while steps.get() < wanted {
+                world::pause(1, 20).await;
+            }
+        };
+        if world::timeout(BROKEN, reached).await.is_err()
+            && self.cluster.leader_knows(|state| !state.is_recovering())
+        {
+            self.cluster.record_step(WITHOUT);
+        }
     }
 
     async fn until_healed(&self) -> Result<(String, BTreeSet<String>), GaveUp> {

@@ -84,6 +84,19 @@ async fn fill(worker: &Worker) -> Result<BTreeSet<String>> {
     Ok((0..8).filter_map(|it| worker.plugin.add(&format!("new{it}")).ok()).chain([first]).collect())
 }
 
+/// A refused pod and `doctor` name the controller.
+fn advises_no_command(site: &Site, worker: &Worker) -> Result<()> {
+    let refused = format!("{:#}", worker.plugin.add("refused").err().context("it has an address")?);
+    let doctor = String::from_utf8(site.cluster.ctl_command().arg("doctor").output()?.stdout)?;
+    for text in [refused, doctor] {
+        ensure!(
+            text.contains("the controller heals a loss of data") && !text.contains("quoratectl"),
+            "{text}"
+        );
+    }
+    Ok(())
+}
+
 fn settings(cluster: &Cluster) -> Result<String> {
     let lines = [
         "pool list -o name",
@@ -155,8 +168,9 @@ async fn a_silent_node_is_skipped_once_it_is_down_and_its_pods_show_their_addres
     lose(&mut site.cluster, &[0]).await?;
 
     until_problem(&site, "ready, but have not reported: local/b.").await?;
-    set_ready(&site, "b", "Unknown").await?;
-    until_problem(&site, "whose addresses are unknown: local/b.").await?;
+    site.until_event("quorate Warning HealingWaits: the recovery waits for nodes that are ready")
+        .await?;
+    advises_no_command(&site, &a)?;
     let status = json!([{"name": "blue", "ips": [running.address]}]).to_string();
     site.api
         .send(
@@ -165,6 +179,7 @@ async fn a_silent_node_is_skipped_once_it_is_down_and_its_pods_show_their_addres
             &json!({"metadata": {"annotations": {"k8s.v1.cni.cncf.io/network-status": status}}}),
         )
         .await?;
+    set_ready(&site, "b", "Unknown").await?;
     site.until_event("It has gone on without local/b").await?;
     site.cluster.ctl_line("recovery skip-node local/b --force --yes")?;
     let given = fill(&a).await?;
@@ -174,6 +189,42 @@ async fn a_silent_node_is_skipped_once_it_is_down_and_its_pods_show_their_addres
     site.until_ctl("reservation list", "no reservations").await?;
     ensure!(a.plugin.add("last").is_err(), "the pool is full");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn a_dead_node_with_a_replica_and_unknown_pods_holds_no_healing_up() -> Result<()> {
+    let (mut site, a, mut b) = start(3).await?;
+    site.start_controller(&format!("{HEALS} --interval=300ms"))?;
+    let running = Container::start(&b, "web")?;
+    until_kept(&site).await?;
+    site.controllers.clear();
+    b.agent.kill()?;
+    site.delete("nodes/b").await?;
+    site.cluster.kill(2)?;
+    lose(&mut site.cluster, &[0, 1]).await?;
+    advises_no_command(&site, &a)?;
+
+    site.start_controller(&format!("{HEALS} --interval=300ms"))?;
+    site.until_event("HealingWaits: these replicas do not answer: quorate-2. If that lasts")
+        .await?;
+    site.until_event("It has gone on without local/b").await?;
+    for line in ["history".to_owned(), format!("address show {}", running.address)] {
+        let notes = site.cluster.ctl_command().args(line.split(' ')).output()?.stderr;
+        let notes = String::from_utf8(notes)?;
+        ensure!(
+            notes.contains("changes until 20") && !notes.contains("lost data"),
+            "{line}: {notes}"
+        );
+    }
+    // With the disk of the replaced cluster.
+    site.cluster.restart(2)?;
+    until_contains("3 of 3 answer", async || {
+        let doctor = String::from_utf8(site.cluster.ctl_command().arg("doctor").output()?.stdout)?;
+        ensure!(!doctor.contains("not all take part"), "{doctor}");
+        Ok(doctor)
+    })
+    .await
 }
 
 /// Its rounds are a minute apart, so only the healing can have made it apply the object again.
@@ -262,5 +313,7 @@ async fn large_settings_are_cut_and_damaged_ones_are_left_to_a_person() -> Resul
     until_problem(&site, "has no backup of the settings").await?;
     site.rounds("healing", "failed", 10).await?;
     ensure!(site.cluster.status(0).await?.recovering);
+    let doctor = String::from_utf8(site.cluster.ctl_command().arg("doctor").output()?.stdout)?;
+    ensure!(doctor.contains("run: quoratectl recover"), "{doctor}");
     Ok(())
 }

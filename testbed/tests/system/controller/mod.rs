@@ -7,4 +7,6 @@ mod names;
 mod nodes;
 mod objects;
 mod site;
+mod stranded;
 mod subnets;
+mod switched_off;

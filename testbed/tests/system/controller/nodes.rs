@@ -102,7 +102,7 @@ async fn labels_are_copied_and_only_deleted_silent_machines_are_retired() -> Res
     add(&site, "reused", "m-new").await?;
     report(&site).await?;
 
-    site.start_controller("--interval=200ms --retire-after=1s")?;
+    site.start_controller("--interval=200ms --retire-after=1s --keep-out-of-service")?;
     let named = [
         "alive: deleted, but heard in the last five minutes",
         "gone: deleted, but heard in the last five minutes",
@@ -129,7 +129,7 @@ async fn labels_are_copied_and_only_deleted_silent_machines_are_retired() -> Res
 
     // The nodes are due, but a controller that cannot ask the API server retires none.
     site.start_controller(
-        "--interval=200ms --timeout=1s --retire-nodes --retire-after=8s --retire-per-hour=3600",
+        "--interval=200ms --timeout=1s --retire-nodes --retire-after=8s --retire-per-hour=3600 --keep-out-of-service",
     )?;
     let http = site.controllers[0].1.clone();
     until_contains("task deleted_nodes: ok", async || Ok(http::get(&http, "/readyz").await?.1))

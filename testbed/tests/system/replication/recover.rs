@@ -60,7 +60,11 @@ async fn assert_whole(cluster: &Cluster, worker: &Worker, running: &[Container])
 }
 
 pub(super) async fn inspect(cluster: &Cluster, i: usize) -> Result<v1::InspectResponse> {
-    Ok(cluster.client().only(cluster.endpoint(i)).inspect(v1::InspectRequest {}, CALL).await?)
+    Ok(cluster
+        .client()
+        .only(cluster.endpoint(i))
+        .inspect(v1::InspectRequest::default(), CALL)
+        .await?)
 }
 
 #[tokio::test(flavor = "multi_thread")]

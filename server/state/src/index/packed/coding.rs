@@ -347,11 +347,6 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The beginning of a text, up to the first digits that are packed.
-    pub(super) fn plain_beginning(mut self) -> Option<&'a [u8]> {
-        self.part().and_then(|(kind, bytes, _)| (kind == RAW).then_some(bytes))
-    }
-
     /// Skips a text. Returns whether it is empty.
     pub(super) fn skip_text(&mut self) -> Option<bool> {
         let mut empty = true;

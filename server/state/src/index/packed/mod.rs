@@ -16,7 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use quorate_proto::identity::LAUNCHER_PREFIX;
+use quorate_proto::identity::Identity;
 use triomphe::ThinArc;
 
 use crate::index::packed::coding::{ID_DIGITS, Reader, Writer, half, is_id, write_hex};
@@ -185,12 +185,21 @@ impl Packed {
         self.read_addresses(each).map(drop)
     }
 
-    /// Unpacks the allocation only if its pod's name begins like that of a launcher pod. `None` also
-    /// if the bytes are invalid.
-    pub(crate) fn unpack_launcher(&self) -> Option<Allocation> {
+    /// Unpacks the allocation only if its pod may be expected to return. `None` also if the bytes are invalid.
+    pub(crate) fn unpack_returning(&self) -> Option<Allocation> {
         let mut bytes = self.read_addresses(|_address| {})?;
         bytes.skip_text()?;
-        bytes.plain_beginning()?.starts_with(LAUNCHER_PREFIX.as_bytes()).then(|| self.read())?
+        if Identity::of(&bytes.text()?, None).returns() {
+            return self.read();
+        }
+        // Skips the rest as `new` writes it. A configured identity would follow.
+        bytes.skip_text().and(bytes.number()).and(bytes.number())?;
+        bytes.skip_text().and(bytes.skip_text()).and(bytes.stamp())?;
+        if bytes.flag()? {
+            bytes.stamp()?;
+        }
+        bytes.number().and(bytes.number()).and(bytes.number())?;
+        (!bytes.0.is_empty()).then(|| self.read())?
     }
 
     /// As [`Packed::each_address`]. Returns the bytes after the addresses.

@@ -99,6 +99,13 @@ pub enum Command {
         /// silent. The command is then refused in a recovery, and if it would end a newer allocation.
         silent_at: Option<Revision>,
     },
+    /// A controller says that a node is switched off, so that its pods have ended. It may return.
+    ReleaseNode {
+        /// The node.
+        node: NodeKey,
+        /// The revision at which the leader found the node silent. The command is refused if it would end a newer allocation.
+        silent_at: Revision,
+    },
     /// A controller says that Kubernetes no longer has a node, so that its empty subnets come back. Frees no address.
     ReleaseSubnets(NodeKey),
     /// An operator confirms that this machine is now the node, and that the containers of its other

@@ -1,4 +1,4 @@
-//! An operator retires a node, or accepts its new machine.
+//! A node is retired or switched off, or an operator accepts its new machine.
 
 use std::sync::Arc;
 
@@ -45,13 +45,7 @@ impl Apply<'_> {
         let dead = self.state.allocations_of_node(node, None).filter(of_machine);
         let dead: Vec<Arc<Allocation>> = dead.collect();
         if let Some(silent_at) = silent_at {
-            // A recovery would stop waiting for the node. Only an operator may decide that.
-            if self.state.cluster.recovering.is_some() {
-                return Err(Refusal::Recovering);
-            }
-            if dead.iter().any(|allocation| allocation.revision > silent_at) {
-                return Err(Refusal::NodeInUse(node.clone()));
-            }
+            self.check_still_silent(node, &dead, silent_at)?;
         }
         let floor = dead.iter().map(|allocation| allocation.latest).fold(known.floor, Stamp::max);
         // One above the highest seen: requests of the next boot may already be in flight.
@@ -85,6 +79,47 @@ impl Apply<'_> {
             self.take_subnets_of(node);
         }
         Ok(Done::Retired(dead.iter().map(|dead| dead.attachment.clone()).collect()))
+    }
+
+    /// Releases all addresses of a node that is switched off, each as an operator would. Nothing bars its machine, so it works
+    /// again after its boot. If it has run all along, its next report undoes the releases.
+    pub(crate) fn release_node(&mut self, node: &NodeKey, silent_at: Revision) -> Outcome {
+        let known = self.known(node)?;
+        let held = Vec::from_iter(self.state.allocations_of_node(node, None));
+        self.check_still_silent(node, &held, silent_at)?;
+        // The pods that the cluster does not know have ended too, and no doubt need wait for its agent.
+        self.stop_keeping_back_for(node);
+        let off = Node {
+            skipped: None,
+            had_addresses: false,
+            checked: None,
+            opened: None,
+            reports_from: Some(self.at.revision),
+            ..known
+        };
+        self.write(Write::Node(node.clone(), Some(off)));
+        for allocation in &held {
+            self.end_unseen(allocation, EventKind::Released);
+            self.fence_forced(&allocation.attachment, allocation.latest);
+        }
+        Ok(Done::Collected(held.iter().map(|it| it.attachment.clone()).collect()))
+    }
+
+    /// Refuses a controller that would end these allocations, if one is newer than the silence of its node.
+    fn check_still_silent(
+        &self,
+        node: &NodeKey,
+        held: &[Arc<Allocation>],
+        silent_at: Revision,
+    ) -> Result<(), Refusal> {
+        // A recovery would stop waiting for the node. Only an operator may decide that.
+        if self.state.cluster.recovering.is_some() {
+            return Err(Refusal::Recovering);
+        }
+        if held.iter().any(|allocation| allocation.revision > silent_at) {
+            return Err(Refusal::NodeInUse(node.clone()));
+        }
+        Ok(())
     }
 
     /// Bars the machine that has the node's certificate, if it is among the retired ones, and

@@ -27,7 +27,10 @@ fn belongs(command: &Command, kind: EventKind) -> bool {
         }
         EventKind::Replaced => matches!(command, Command::Allocate(_)),
         EventKind::Released => {
-            matches!(command, Command::Release(_) | Command::ReleaseAddress { .. })
+            matches!(
+                command,
+                Command::Release(_) | Command::ReleaseAddress { .. } | Command::ReleaseNode { .. }
+            )
         }
         EventKind::Aborted => matches!(command, Command::Abort(_)),
         EventKind::Collected => matches!(command, Command::Collect(_)),

@@ -43,6 +43,9 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation) -> bool
         Command::ReleaseAddress { attachment, if_revision, .. } => {
             attachment == key && *if_revision == allocation.revision
         }
+        Command::ReleaseNode { node, silent_at } => {
+            *node == key.node && allocation.revision <= *silent_at
+        }
         // An operator has named the node, or it has got nothing since it was found silent.
         Command::RetireNode { node, machine_id, silent_at } => {
             *node == key.node

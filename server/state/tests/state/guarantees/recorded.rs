@@ -63,6 +63,8 @@ enum Action {
     Collect(u8),
     ForceRelease(User),
     Retire(u8),
+    /// The controller takes the node for switched off, although its pods run.
+    Release(u8),
     Accept(u8),
     Skip(u8),
     SkipByForce(u8),
@@ -98,6 +100,7 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
         2 => (0..NODES).prop_map(Action::Collect),
         2 => user().prop_map(Action::ForceRelease),
         1 => (0..NODES).prop_map(Action::Retire),
+        1 => (0..NODES).prop_map(Action::Release),
         3 => (0..NODES).prop_map(Action::Accept),
         1 => (0..NODES).prop_map(Action::Skip),
         2 => (0..NODES).prop_map(Action::SkipByForce),
@@ -182,6 +185,7 @@ impl World {
                 }));
                 self.end_protection(|it| it.answer.attachment.node == node(index));
             }
+            Action::Release(index) => self.release_node(index),
             Action::Accept(index) => drop(
                 self.say(&Command::AcceptNode { node: node(index), machine_id: MACHINE.into() }),
             ),
@@ -391,6 +395,15 @@ impl World {
             self.shown.extend(free);
         }
         assert_eq!(self.stored(), owners, "a shown address has changed an owner");
+    }
+
+    fn release_node(&mut self, index: u8) {
+        let silent_at = self.state.cluster().revision;
+        if self.state.has_version_5()
+            && self.say(&Command::ReleaseNode { node: node(index), silent_at }).is_ok()
+        {
+            self.end_protection(|it| it.answer.attachment.node == node(index));
+        }
     }
 
     fn force_release(&mut self, user: User) {

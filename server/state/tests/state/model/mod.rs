@@ -223,6 +223,7 @@ impl Model {
             Command::RetireNode { node, machine_id, silent_at } => {
                 self.retire(node, machine_id.as_deref(), *silent_at, at.revision)
             }
+            Command::ReleaseNode { node, silent_at } => self.release_node(node, *silent_at),
             Command::ReleaseSubnets(node) => Ok(self.release_subnets(node)),
             Command::LabelNode { node, change } => Ok(self.label(node, change.as_ref())),
             Command::AcceptNode { node, machine_id } => self.accept(node, machine_id, at.revision),

@@ -47,6 +47,24 @@ impl Model {
         Ok(Expected::Retired(dead))
     }
 
+    pub(super) fn release_node(
+        &mut self,
+        node: &NodeKey,
+        silent_at: Revision,
+    ) -> Result<Expected, Kind> {
+        self.expect_known(node)?;
+        let held = self.held_by(node);
+        if held.iter().any(|key| self.holdings[key].revision > silent_at) {
+            return Err(Kind::NodeInUse);
+        }
+        self.nodes.entry(node.clone()).or_default();
+        for key in &held {
+            self.fence(key, self.holdings[key].latest);
+            self.end_as(key, true);
+        }
+        Ok(Expected::Collected(held))
+    }
+
     pub(super) fn label(&mut self, node: &NodeKey, change: Option<&LabelChange>) -> Expected {
         let old = self.labels.remove(node).unwrap_or_default();
         let copied = self.copied.remove(node).unwrap_or_default();

@@ -64,6 +64,10 @@ pub(super) fn command(command: &Command) -> storage::Command {
             Message::DeleteReservation(storage::ReservationKey { space, first, last })
         }
         Command::RetireNode { node, machine_id, silent_at } => retire(node, machine_id, *silent_at),
+        Command::ReleaseNode { node, silent_at } => Message::ReleaseNode(storage::ReleaseNode {
+            node: Some(view::node(node)),
+            silent_at: Some(view::revision(*silent_at)),
+        }),
         Command::ReleaseSubnets(node) => Message::ReleaseSubnets(view::node(node)),
         Command::AcceptNode { node, machine_id } => Message::AcceptNode(storage::AcceptNode {
             node: Some(view::node(node)),

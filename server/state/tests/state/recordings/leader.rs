@@ -82,9 +82,12 @@ pub(super) fn version_of(command: &storage::Command) -> u32 {
         Some(
             Command::CloseRecovery(_) | Command::SkipSilentNode(_) | Command::ReleaseSubnets(_),
         ) => 4,
-        Some(Command::PoolsChecked(_) | Command::SkipNodeByForce(_) | Command::SettingsKept(_)) => {
-            5
-        }
+        Some(
+            Command::PoolsChecked(_)
+            | Command::SkipNodeByForce(_)
+            | Command::SettingsKept(_)
+            | Command::ReleaseNode(_),
+        ) => 5,
         Some(
             Command::AgentChecked(_)
             | Command::Enrol(_)

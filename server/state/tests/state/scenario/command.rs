@@ -128,6 +128,7 @@ impl Runner {
                 machine_id: words.text("machine").map(str::to_owned),
                 silent_at: revision(&words, "silent-at")?,
             }),
+            "release-node" => self.release_node(&words),
             "release-subnets" => self.apply(Command::ReleaseSubnets(node(words.plain(0)?))),
             "accept" => self.apply(Command::AcceptNode {
                 node: node(words.plain(0)?),
@@ -135,6 +136,11 @@ impl Runner {
             }),
             _ => self.query(&words),
         }
+    }
+
+    fn release_node(&mut self, words: &Words<'_>) -> Result<String, String> {
+        let silent_at = revision(words, "silent-at")?.unwrap_or(self.state.cluster().revision);
+        self.apply(Command::ReleaseNode { node: node(words.plain(0)?), silent_at })
     }
 
     fn query(&self, words: &Words<'_>) -> Result<String, String> {

@@ -82,6 +82,11 @@ pub(crate) enum Action {
         /// The node is alive after all, and raises its epoch as the error requires.
         lives: bool,
     },
+    /// A controller releases the addresses of a node that the leader found silent so many log entries ago.
+    SwitchedOff {
+        node: u8,
+        ago: u64,
+    },
     /// A controller retires a node that the leader found silent so many log entries ago.
     Deleted {
         node: u8,
@@ -316,6 +321,7 @@ pub(super) fn action() -> impl Strategy<Value = Action> {
             .prop_map(|(node, machine, lives)| Action::Retire { node, machine, lives }),
         1 => (0..3_u8, option::weighted(0.3, 0..4_u8), 0..12_u64)
             .prop_map(|(node, machine, ago)| Action::Deleted { node, machine, ago }),
+        1 => (0..3_u8, 0..12_u64).prop_map(|(node, ago)| Action::SwitchedOff { node, ago }),
         1 => (0..3_u8, 0..3_u8).prop_map(|(node, machine)| Action::Accept { node, machine }),
         2 => any::<usize>().prop_map(Action::ReleaseAddress),
         2 => any::<usize>().prop_map(Action::Switch),

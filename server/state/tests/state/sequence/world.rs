@@ -117,6 +117,9 @@ impl World {
             Action::Retire { node, machine, lives } => {
                 Some(self.retire(*node, *machine, *lives, state))
             }
+            Action::SwitchedOff { node: index, ago } => (state.has_version_5()).then(|| {
+                Command::ReleaseNode { node: node(*index), silent_at: revision_before(*ago, state) }
+            }),
             Action::Deleted { node, machine, ago } => Some(deleted(*node, *machine, *ago, state)),
             Action::Accept { node: index, machine: now } => {
                 Some(Command::AcceptNode { node: node(*index), machine_id: machine(*now) })
@@ -482,8 +485,11 @@ pub(crate) fn in_order(stamp: Stamp) -> (u64, u64) {
 
 /// A controller's retirement of a node that was silent `ago` entries earlier.
 fn deleted(index: u8, dead: Option<u8>, ago: u64, state: &State) -> Command {
-    let mut silent_at = state.cluster().revision;
-    silent_at.index = silent_at.index.saturating_sub(ago);
     let (node, machine_id) = (node(index), dead.map(machine));
-    Command::RetireNode { node, machine_id, silent_at: Some(silent_at) }
+    Command::RetireNode { node, machine_id, silent_at: Some(revision_before(ago, state)) }
+}
+
+fn revision_before(ago: u64, state: &State) -> Revision {
+    let now = state.cluster().revision;
+    Revision { index: now.index.saturating_sub(ago), ..now }
 }

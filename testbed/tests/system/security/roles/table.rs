@@ -124,6 +124,11 @@ fn message(method: &str, local: &TokenSigner) -> Vec<u8> {
         "ReleaseSubnets" => {
             v1::ReleaseSubnetsRequest { node, ..Default::default() }.encode_to_vec()
         }
+        "ReleaseNode" => v1::ReleaseNodeRequest { node }.encode_to_vec(),
+        "AskAboutNodes" => {
+            let cluster = "local".into();
+            v1::AskAboutNodesRequest { cluster, ..Default::default() }.encode_to_vec()
+        }
         "PublishDeletedNodes" => {
             let cluster = "local".into();
             v1::PublishDeletedNodesRequest { cluster, ..Default::default() }.encode_to_vec()
