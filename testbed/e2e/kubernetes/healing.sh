@@ -78,6 +78,8 @@ heals() {
   began=$SECONDS
   start_pod db-0 1
   step "a new pod has its address after $((SECONDS - began)) s"
+  # Its events have the errors of the plugin.
+  not grep quoratectl <(kubectl events --for pod/db-0)
   prints "$(<address-of-db)" address_of db-0
   # The check of a hook may have its pool just now.
   within 30 prints "$before" print_settings
@@ -96,4 +98,57 @@ lose_volumes() {
 stop_replicas() {
   k scale statefulset quorate --replicas 0
   k delete pods "${SERVERS[@]}" --grace-period 1 --timeout 90s
+}
+
+# Takes node N off both switches. Its pods run on.
+cut_off() { for i in 0 1; do ip link set "node$1-$i" down; done; }
+
+reconnect() { for i in 0 1; do ip link set "node$1-$i" up; done; }
+
+# create_stateful_set NAME REPLICAS [AFFINITY]
+create_stateful_set() {
+  kubectl create -f - <<END
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: $1 }
+spec:
+  replicas: $2
+  podManagementPolicy: Parallel
+  selector: { matchLabels: { app: $1 } }
+  template:
+    metadata: { labels: { app: $1 } }
+    spec:
+      runtimeClassName: blue
+      terminationGracePeriodSeconds: 1
+      affinity: ${3-null}
+      containers: [{ name: main, image: "busybox:local" }]
+END
+  kubectl rollout status --timeout 90s "statefulset/$1"
+}
+
+addresses_of() { for pod; do address_of "$pod" || return; done; }
+
+# Nodes and control plane lose their power at once, and get it back. The boot id stays, since it belongs to the machine.
+survives_power_cut() {
+  local name before cluster began nodes pods=(db-{0..5})
+  mapfile -t nodes < <(seq -f node-%g "$(<nodes)")
+  create_stateful_set db 6
+  before=$(addresses_of "${pods[@]}")
+  cluster=$(ask .incarnation cluster status)
+  create_pod starting 1
+  for name in "${nodes[@]}" etcd kube-{apiserver,scheduler,controller-manager}; do cluster signal . "$name" KILL; done
+  step "the power returns"
+  for name in kubernetes "${nodes[@]}"; do cluster boot . "$name"; done
+  within 120 kubectl get --raw /readyz
+  began=$SECONDS
+  within 180 has_old_addresses
+  step "every pod has its old address $((SECONDS - began)) s after the API server is back"
+  start_pod new 1
+  within 90 check_addresses "${pods[@]}" starting new
+  prints "$cluster" ask .incarnation cluster status
+}
+
+has_old_addresses() {
+  duplicates >>found
+  prints '' cat found && prints "$before" addresses_of "${pods[@]}"
 }

@@ -3,7 +3,7 @@
 # shellcheck source=testbed/e2e/kubernetes/steps.sh
 . "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
-controller_log() { k logs deployment/quorate-controller; }
+controller_log() { k logs --tail=-1 --selector app.kubernetes.io/component=controller; }
 
 step "helm install"
 chart install

@@ -38,7 +38,7 @@ prints 10.20.0.2 address_of first
 step "agents and controller get short rounds, and deleted nodes are retired"
 # Node 2 is deleted later.
 kubectl label node node-1 node-3 stays=true
-chart upgrade --reuse-values --set controller.retireNodes.enabled=true \
+chart upgrade --reuse-values --set controller.retireNodes.enabled=true,controller.replicas=1 \
   --set-json 'server.extraArgs=["--min-silence-s=20"],agent.extraArgs=["--status-interval=2s"]' \
   --set-json 'controller.extraArgs=["--interval=2s","--retire-after=20s","--retire-per-hour=3600"]'
 wait_for_rollout

@@ -14,11 +14,13 @@ put_old_copies_back() {
 }
 
 lose_all_with_node_3() {
-  cluster signal . node-3 KILL
+  cut_off 3
+  # Kubernetes cannot tell whether it has got an address.
+  create_pod pending 3
   lose_volumes 0 1 2
 }
 
-step "helm install with the controller. Node 3 is switched off later, so it gets no replica"
+step "helm install with the controller. Node 3 is cut off later, so it gets no replica"
 kubectl label node node-1 node-2 stays=true
 chart install --set server.spread=false,server.nodeSelector.stays=true
 for n in 1 2 3; do start_pod "pod$n" "$n"; done
@@ -40,7 +42,7 @@ k scale statefulset quorate --replicas 3
 wait_for_replicas
 heals put_old_copies_back
 
-step "all are deleted while a node is off"
+step "all are deleted while a node with a Pending pod is cut off"
 # As Multus would.
 shown=$(address_of pod3)
 kubectl annotate pod pod3 k8s.v1.cni.cncf.io/networks=blue "k8s.v1.cni.cncf.io/network-status=[{\"ips\": [\"$shown\"]}]"
