@@ -65,11 +65,12 @@ async fn a_node_needs_no_step_after_a_restore_old_volumes_or_the_loss_of_all() -
                 cluster.ctl_line("cluster init")?;
             }
         }
-        until("the node to report", PATIENCE, async || {
-            cluster.ctl_line("recovery finish --yes --without-backup --nodes nodes")
+        // On old volumes, a recovery begins only with one of the node's calls, which can come after the command.
+        until("an address", PATIENCE, async || {
+            cluster.ctl_line("recovery finish --yes --without-backup --nodes nodes")?;
+            worker.plugin.add(loss)
         })
         .await?;
-        gets_an_address(&worker, loss).await?;
     }
     worker.node.next_certificate().await
 }
