@@ -107,7 +107,7 @@ async fn a_history_that_went_with_the_disks_is_not_blamed_on_its_limits() -> Res
     let request =
         v1::GetAddressRequest { address: "10.20.0.1".into(), at_wall_ms, ..Default::default() };
     let said = cluster.client().get_address(request, CALL).await.unwrap_err().to_string();
-    ensure!(said.contains("were lost with the disks") && !said.contains("limit"), "{said}");
+    ensure!(said.contains("the cluster has lost them") && !said.contains("limit"), "{said}");
     Ok(())
 }
 
