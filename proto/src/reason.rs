@@ -25,7 +25,7 @@ pub const IN_DOUBT: &str = "IN_DOUBT";
 /// An operator's call would free addresses under running pods. The [`CAUSE`] of the reason [`Reason::AddressTaken`].
 pub const PODS_RUNNING: &str = "PODS_RUNNING";
 
-/// The controller is healing a loss of data, so nobody has to act. A [`CAUSE`] of any reason that such a loss can have.
+/// The controller is healing a loss of data, so no command is needed. A [`CAUSE`] of any reason that such a loss can have.
 pub const HEALING: &str = "HEALING";
 
 /// The key of the metadata that says more exactly than the reason why a call failed.

@@ -29,7 +29,7 @@ pub struct Controllers {
     /// The cluster whose controller must run, so that a new leader notices its silence too.
     expected: Option<String>,
     calls: Arc<Mutex<BTreeMap<String, LastCall>>>,
-    /// With the replica's uptime when it was told.
+    /// The controller's last word about a healing, and the replica's uptime then.
     healing: Arc<Mutex<(v1::Healing, Duration)>>,
 }
 
