@@ -31,12 +31,12 @@ impl Object {
         format!("{:?} {}", self.kind, self.name)
     }
 
-    /// Reads it again. Fails unless it is the same object, with the same spec.
+    /// Reads it again. Fails unless it is the same object, with the same spec, and its pool is as disabled as it was.
     pub(super) async fn confirm(&mut self, kubernetes: &Kubernetes) -> Result<()> {
         let (api, what) = (of_kind(kubernetes, self.kind), format!("read {}", self.title()));
         let now = Object::new(self.kind, kubernetes.request(what, api.get(&self.name)).await?);
-        if (&now.uid, now.generation, now.is_deleted)
-            != (&self.uid, self.generation, self.is_deleted)
+        if (&now.uid, now.generation, now.is_deleted, now.status.disabled)
+            != (&self.uid, self.generation, self.is_deleted, self.status.disabled)
         {
             return Err(Outdated.into());
         }

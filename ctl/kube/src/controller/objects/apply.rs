@@ -1,5 +1,7 @@
 //! Makes Quorate match one object.
 
+use std::collections::BTreeSet;
+
 use ipnet::IpNet;
 use kube::runtime::events::EventType;
 use quorate_client::{CallError, Effect, Reason};
@@ -26,12 +28,12 @@ pub(super) async fn apply(round: &Round<'_>, object: &mut Object) -> Result<Verd
         round.controller.health.count("status_written");
         return Ok(Verdict::Outdated);
     }
-    let mut request = dry_run(round, object, &declared);
-    let mut diff = send(round, request.clone()).await;
+    let mut request = declared.request();
+    let mut diff = dry_run(round, &[object], &mut request).await;
     let subnets = if diff.is_err() { waiting_subnets(round, object) } else { Vec::new() };
     if !subnets.is_empty() {
         request.pools.extend(subnets.iter().filter_map(|subnet| subnet.pool().cloned()));
-        diff = send(round, request.clone()).await;
+        diff = dry_run(round, &[&[&*object], &subnets[..]].concat(), &mut request).await;
     }
     let diff = match diff {
         Ok(diff) => diff,
@@ -53,7 +55,7 @@ pub(super) async fn apply(round: &Round<'_>, object: &mut Object) -> Result<Verd
     for subnet in subnets {
         subnet.clone().confirm(kubernetes).await?;
     }
-    let request = v1::ApplyPoolsRequest { if_diff: diff.diff, dry_run: false, ..request };
+    let request = v1::ApplyPoolsRequest { if_diff: diff.diff, ..request };
     let done = match send(round, request).await {
         Ok(done) => done,
         Err(error) => return refused(object, error),
@@ -77,18 +79,33 @@ fn has_left_its_subnet(round: &Round<'_>, object: &Object) -> bool {
     matches!(networks(), Some([Some(parent), Some(old), Some(new)]) if !parent.contains(&old) && parent.contains(&new))
 }
 
-/// The dry run for one object.
-pub(super) fn dry_run(
+/// Tries a request, which has the pools of these objects in their order.
+///
+/// A pool that was drained must not come back to assign addresses, so this disables it in the request. Only the answer can
+/// tell whether the pool is gone: it may have been deleted since the round began.
+pub(super) async fn dry_run(
     round: &Round<'_>,
-    object: &Object,
-    declared: &Declared,
-) -> v1::ApplyPoolsRequest {
-    let mut request = v1::ApplyPoolsRequest { dry_run: true, ..declared.request() };
-    // A pool that was drained must not come back to assign addresses.
-    if object.status.disabled == Some(true) && !round.stored.pools.contains_key(&declared.key()) {
-        request.pools.iter_mut().for_each(|pool| pool.disabled = pool.disabled.or(Some(true)));
+    objects: &[&Object],
+    request: &mut v1::ApplyPoolsRequest,
+) -> Result<v1::ApplyPoolsResponse, CallError> {
+    let trial = |request: &v1::ApplyPoolsRequest| {
+        send(round, v1::ApplyPoolsRequest { dry_run: true, ..request.clone() })
+    };
+    let diff = trial(request).await?;
+    let created = diff.pools.iter().filter(|it| it.before.is_none()).flat_map(|it| &it.after);
+    let created = BTreeSet::from_iter(created.map(key_of));
+    let mut is_changed = false;
+    for (object, pool) in objects.iter().zip(&mut request.pools) {
+        let is_created = object.key().is_some_and(|key| created.contains(&key));
+        if is_created && object.status.disabled == Some(true) && pool.disabled.is_none() {
+            (pool.disabled, is_changed) = (Some(true), true);
+        }
     }
-    request
+    if is_changed { trial(request).await } else { Ok(diff) }
+}
+
+fn key_of(pool: &v1::PoolSpec) -> Key {
+    Key { space: pool.space.clone(), name: pool.name.clone() }
 }
 
 /// Ties an object to what it declares. Call it before the change, so that the object cannot be deleted without that.
@@ -137,7 +154,7 @@ pub(super) fn would_replace(round: &Round<'_>, diff: &v1::ApplyPoolsResponse) ->
     let mut deleted =
         diff.pools.iter().filter(|it| it.after.is_none()).filter_map(|it| it.before.as_ref());
     deleted.find_map(|pool| {
-        let key = Key { space: pool.space.clone(), name: pool.name.clone() };
+        let key = key_of(pool);
         let other = &round.owners.get(&(Kind::Pool, key.clone()))?.name;
         Some(format!("it cannot exist beside pool {key}, which the object {other} declares: change one of them"))
     })

@@ -113,13 +113,11 @@ fn sets<T: Ord>(lists: &[Vec<T>]) -> Vec<usize> {
 /// Applies all objects or none. The verdict is that of each.
 async fn apply(round: &Round<'_>, objects: &mut [Object]) -> Result<Verdict> {
     let all: Vec<Declared> = objects.iter().filter_map(|it| it.declared.clone().ok()).collect();
-    let pools = objects
-        .iter()
-        .zip(&all)
-        .flat_map(|(object, declared)| dry_run(round, object, declared).pools);
-    let request =
-        v1::ApplyPoolsRequest { pools: pools.collect(), dry_run: true, ..Default::default() };
-    let Ok(diff) = send(round, request.clone()).await else { return Ok(Verdict::Nothing) };
+    let pools = all.iter().flat_map(|declared| declared.request().pools).collect();
+    let mut request = v1::ApplyPoolsRequest { pools, ..Default::default() };
+    let Ok(diff) = dry_run(round, &Vec::from_iter(&*objects), &mut request).await else {
+        return Ok(Verdict::Nothing);
+    };
     if would_replace(round, &diff).is_some() {
         return Ok(Verdict::Nothing);
     }
@@ -134,7 +132,7 @@ async fn apply(round: &Round<'_>, objects: &mut [Object]) -> Result<Verdict> {
         bind(round, object, declared).await?;
         object.confirm(&round.controller.kubernetes).await?;
     }
-    let request = v1::ApplyPoolsRequest { if_diff: diff.diff, dry_run: false, ..request };
+    let request = v1::ApplyPoolsRequest { if_diff: diff.diff, ..request };
     // The dry run has passed, so something has changed since. The next round finds out what.
     let Ok(done) = send(round, request).await else { return Ok(Verdict::Outdated) };
     for (object, declared) in objects.iter().zip(&all) {
