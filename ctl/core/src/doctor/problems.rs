@@ -79,7 +79,7 @@ checks! {
             "docs/operate/backup-and-recovery.md#finish-the-recovery", run "quoratectl recover";
         HEALING: Critical, "the controller heals a loss of data",
             "The cluster has lost data, and new pods wait. The controller is healing it, which usually takes less than a \
-             minute. There is nothing to do.",
+             minute. If it takes longer, the event HealingWaits says why.",
             "docs/operate/backup-and-recovery.md#what-the-controller-does";
         MISSING: Warning, "not all take part",
             "Replicas are missing or do not take part.",
@@ -158,12 +158,12 @@ checks! {
             "Nodes that Kubernetes no longer has still hold addresses.",
             "docs/operate/alerts-nodes.md#quoratenodedeleted";
         SKIPPED_BY_FORCE: Warning, "nodes were skipped by force",
-            "Nodes were skipped by force, so pods can get addresses that these nodes use. Start their agents, or retire them \
-             if they are dead.",
+            "Nodes were skipped by force, so pods can get addresses that these nodes use. Start their agents, taint them if \
+             they are off, or retire them if they are gone for good.",
             "docs/operate/skipped-nodes.md";
         SKIPPED: Warning, "skipped nodes have not reported",
             "A recovery has skipped nodes that may use unknown addresses, so pods get only a part of each pool, and only \
-             after a probe. Start their agents, or retire them if they are dead.",
+             after a probe. Start their agents, taint them if they are off, or retire them if they are gone for good.",
             "docs/operate/skipped-nodes.md";
         SILENT: Warning, "some are silent",
             "Nodes hold addresses, and their agents are silent.",

@@ -63,6 +63,8 @@ pub(super) struct HealingArgs {
 enum Cause {
     #[error(transparent)]
     Obstacle(Obstacle),
+    #[error("the replicas have no leader yet{}", .0.iter().map(|it| format!(", and {it} does not answer")).collect::<Vec<_>>().concat())]
+    Unsettled(Vec<String>),
     #[error(
         "the recovery waits for nodes that are ready, but have not reported: {0}. Their agents' logs may say why"
     )]
@@ -141,6 +143,12 @@ impl Task<'_> {
         self.assess(&look, &step, stored.is_some());
         let cause = match step {
             Step::Nothing => return replaced,
+            // These come with advice, but replicas restart in every healing.
+            Step::Wait(Obstacle::NoAnswer | Obstacle::Silent(_) | Obstacle::NoLeader)
+                if self.lost.is_some() && self.healing != Healing::Stuck =>
+            {
+                Some(Cause::Unsettled(look.silent()))
+            }
             Step::Wait(obstacle) => Some(Cause::Obstacle(obstacle)),
             Step::AwaitReports => {
                 let state = look.leader().and_then(|leader| leader.state.as_ref());

@@ -157,7 +157,8 @@ impl View for Recovery {
             }
             return format!(
                 "{over}\n\nThese nodes were skipped, and may use addresses that the cluster does not know: {}. Start their \
-                 agents, or run `quoratectl node retire CLUSTER/NODE` for those that are dead. {}{}",
+                 agents, taint those that are off, or run `quoratectl node retire CLUSTER/NODE` for those that are \
+                 gone for good. {}{}",
                 skipped.join(", "),
                 self.about_risk(),
                 self.about_retired()
