@@ -46,7 +46,7 @@ impl Installation {
         let listed = |(name, is_ready)| {
             let condition =
                 if is_ready { NodeCondition::Ready } else { NodeCondition::AddressesUnknown };
-            ListedNode { name, condition: condition.into(), addresses: Vec::new() }
+            ListedNode { name, condition: condition.into(), ..ListedNode::default() }
         };
         let nodes = linux_nodes(&self.0).await?.into_iter().map(listed).collect();
         Ok(Some(NodeList { cluster, nodes, ..NodeList::default() }))

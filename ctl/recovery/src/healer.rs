@@ -227,6 +227,7 @@ impl Healer {
             incarnation: incarnation.clone(),
             node: Some(node.clone()),
             addresses: listed.get(&key(node)).map(|it| it.addresses.clone()).unwrap_or_default(),
+            owners: listed.get(&key(node)).map(|it| it.owners.clone()).unwrap_or_default(),
         });
         Ok(Ending {
             skips: skips.collect(),

@@ -101,7 +101,8 @@ pub(super) async fn wait_for_predecessors<RT: Runtime>(
 ) -> Result<(), Status> {
     let request = command::allocate(request)?;
     // A new leader may not have applied the predecessor's ADD yet.
-    if edge.replica.tenure().elapsed < Duration::from_secs(5) {
+    let applied = edge.replica.machine.applied();
+    if applied.is_none_or(|it| it.leader_id.term != edge.replica.tenure().term) {
         edge.linearize(call).await?;
     }
     while let Some(node) = awaited(edge, &request) {
@@ -123,7 +124,6 @@ fn awaited<RT: Runtime>(edge: &Edge<RT>, request: &Allocate) -> Option<NodeKey> 
     let of = |state: &State| can_release(state).then(|| state.predecessors(request));
     let (predecessors, now) = (edge.replica.machine.read(of)?, edge.replica.tenure());
     // Asks about all of them, so that their waits run at the same time.
-    let waiting =
-        predecessors.iter().filter(|it| edge.silent.waits(&it.attachment.node, it.revision, now));
-    waiting.map(|it| it.attachment.node.clone()).min()
+    let waiting = predecessors.into_iter().filter(|(node, it)| edge.silent.waits(node, *it, now));
+    waiting.map(|(node, _)| node).min()
 }

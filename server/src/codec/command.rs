@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_proto::limits::{
-    MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_RETIREMENTS, MAX_SHOWN, MAX_SLOTS, MAX_VICTIMS,
+    MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_RETIREMENTS, MAX_SHOWN, MAX_SHOWN_OWNERS,
+    MAX_SLOTS, MAX_VICTIMS,
 };
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::access::AccessCommand;
@@ -110,7 +111,20 @@ fn skip_silent_node(request: &v1::SkipSilentNodeRequest) -> Result<Command, Malf
         addresses: parse::each("addresses", &request.addresses, MAX_SHOWN, |field, it| {
             parse::address(field, it)
         })?,
+        owners: parse::each("owners", &request.owners, MAX_SHOWN_OWNERS, shown_owner)?
+            .into_iter()
+            .collect(),
     })
+}
+
+/// An address, with the pod and the interface that show it.
+pub fn shown_owner(
+    field: &dyn Display,
+    owner: &v1::ShownOwner,
+) -> Result<(IpAddr, (Pod, String)), Malformed> {
+    let address = parse::address(format_args!("{field}.address"), &owner.address)?;
+    let ifname = parse::name(format_args!("{field}.ifname"), &owner.ifname)?;
+    Ok((address, (pod(owner.pod.as_ref())?, ifname)))
 }
 
 fn finish_recovery(request: &v1::FinishRecoveryRequest) -> Result<Command, Malformed> {

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::core::PartialObjectMeta;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::query;
-use quorate_proto::limits::{MAX_SHOWN, MAX_SHOWN_IN_LIST};
+use quorate_proto::limits::{MAX_SHOWN, MAX_SHOWN_IN_LIST, MAX_SHOWN_OWNERS};
 use quorate_proto::v1::{self, CertificateKind, NodeCondition, ReportStanding};
 use tokio::time::sleep;
 
@@ -56,6 +56,7 @@ async fn nodes(controller: &Controller) -> Result<Vec<v1::ListedNode>> {
     );
     let name = |node: PartialObjectMeta<Node>| linux_name(node.metadata);
     let (mut nodes, mut ready, mut room) = (Vec::new(), 0, MAX_SHOWN_IN_LIST);
+    let mut room_for_owners = MAX_SHOWN_OWNERS;
     for name in kubernetes.list(kubernetes.cluster_api(), name).await? {
         let info = known.get(&name);
         let mut node = v1::ListedNode { name, ..v1::ListedNode::default() };
@@ -65,6 +66,8 @@ async fn nodes(controller: &Controller) -> Result<Vec<v1::ListedNode>> {
         }
         ready += usize::from(node.condition() == NodeCondition::Ready);
         room -= node.addresses.len();
+        node.owners.truncate(room_for_owners);
+        room_for_owners -= node.owners.len();
         nodes.push(node);
     }
     Ok(nodes)
@@ -84,6 +87,7 @@ async fn look_at(
     }
     let shown = shown::on_node(&controller.kubernetes, &node.name).await?;
     node.addresses = shown.addresses.iter().take(room).map(ToString::to_string).collect();
+    node.owners = shown.owners;
     node.set_condition(match shown.may_lack_some || shown.addresses.len() > room {
         true => NodeCondition::AddressesUnknown,
         false => NodeCondition::AddressesKnown,

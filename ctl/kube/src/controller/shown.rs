@@ -7,6 +7,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Api, ResourceExt as _};
 use quorate_ctl_core::error::Result;
+use quorate_proto::identity::{Identity, is_pod_name};
+use quorate_proto::limits::MAX_NAME_BYTES;
+use quorate_proto::v1;
 use serde_json::Value;
 
 use crate::Kubernetes;
@@ -26,6 +29,8 @@ pub(super) struct Shown {
     pub(super) addresses: BTreeSet<IpAddr>,
     /// A pod may have another one.
     pub(super) may_lack_some: bool,
+    /// For the addresses of the pods that are expected to return.
+    pub(super) owners: Vec<v1::ShownOwner>,
 }
 
 impl Shown {
@@ -34,12 +39,14 @@ impl Shown {
         Shown {
             may_lack_some: may_lack_some || all.len() > MAX_OF_ONE,
             addresses: all.into_iter().take(MAX_OF_ONE).collect(),
+            owners: Vec::new(),
         }
     }
 
     fn add(&mut self, other: Shown) {
         self.addresses.extend(other.addresses);
         self.may_lack_some |= other.may_lack_some;
+        self.owners.extend(other.owners);
     }
 }
 
@@ -96,10 +103,32 @@ fn of_pod(pod: &Pod) -> Shown {
     // After a migration, a guest can use the address of an earlier launcher pod.
     let is_launcher = pod.labels().get("kubevirt.io").is_some_and(|it| it == "virt-launcher");
     let may_lack_some = own.is_empty() || additional.count() < asked_for || is_launcher;
-    Shown::new(
-        own.into_iter().chain(networks.iter().flat_map(|it| addresses(&it["ips"]))),
-        may_lack_some,
-    )
+    let all = own.into_iter().chain(networks.iter().flat_map(|it| addresses(&it["ips"])));
+    let requests: Vec<Value> = serde_json::from_str(annotation(NETWORKS)).unwrap_or_default();
+    let owners = networks.iter().flat_map(|network| owners_in(pod, network, &requests));
+    Shown { owners: owners.take(MAX_OF_ONE).collect(), ..Shown::new(all, may_lack_some) }
+}
+
+/// One for each address of the pod in a network, if the pod is expected to return. `requests` can give it an identity.
+fn owners_in(pod: &Pod, network: &Value, requests: &[Value]) -> Vec<v1::ShownOwner> {
+    // The replicas would refuse the whole list for one forged name.
+    let is_name = |text: &&str| text.len() <= MAX_NAME_BYTES && is_pod_name(text);
+    let short_name = network["name"].as_str().and_then(|it| it.rsplit('/').next());
+    let request = requests.iter().find(|it| it["name"].as_str() == short_name);
+    let identity = request.and_then(|it| it["cni-args"]["identity"].as_str());
+    let identity = identity.filter(|it| it.is_empty() || is_name(it));
+    let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+    let ifname = network["interface"].as_str().filter(is_name);
+    let Some(ifname) = ifname.filter(|_| Identity::of(&name, identity).returns()) else {
+        return Vec::new();
+    };
+    let pod = v1::Pod { namespace, name, uid: String::new(), identity: identity.map(Into::into) };
+    let owner = |address: IpAddr| v1::ShownOwner {
+        address: address.to_string(),
+        pod: Some(pod.clone()),
+        ifname: ifname.to_owned(),
+    };
+    addresses(&network["ips"]).take(MAX_OF_ONE).map(owner).collect()
 }
 
 /// The names of a pod's claims. Those that Kubernetes has made, from templates or for extended resources, are in its status.
@@ -182,6 +211,24 @@ mod tests {
         let mut launcher = running("blue", one);
         launcher.labels_mut().insert("kubevirt.io".into(), "virt-launcher".into());
         assert_eq!(summary(&of_pod(&launcher)), (3, false));
+    }
+
+    #[test]
+    fn an_address_comes_with_its_pod_if_that_returns() {
+        let with_identity = r#"[{"name": "blue", "cni-args": {"identity": "mail"}}]"#;
+        for (name, networks, interface, expected) in [
+            ("db-0", "blue", "net1", Some(None)),
+            ("db-0", "blue", "not a name", None),
+            ("web-x7k2p", "blue", "net1", None),
+            ("web-x7k2p", with_identity, "net1", Some(Some("mail".to_owned()))),
+        ] {
+            let status =
+                json!([{"name": "shop/blue", "interface": interface, "ips": ["10.1.0.1"]}]);
+            let mut pod = running(networks, &status.to_string());
+            pod.metadata.name = Some(name.to_owned());
+            let owner = of_pod(&pod).owners.pop();
+            assert_eq!(owner.map(|it| it.pod.unwrap().identity), expected, "{name} {interface}");
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Releases the addresses of the nodes that Kubernetes calls out of service (docs/develop/semantics.md#nodes-that-are-off).
 //!
-//! The leader names the nodes to look at, so that no watch needs whole Nodes. This task keeps no time.
+//! The leader names the nodes to look at, so that no watch needs whole Nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use quorate_client::Reason;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_proto::v1;
 use quorate_text::words::counted;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Controller;
 use super::nodes::{self, MAX_READS};
@@ -17,43 +17,72 @@ use super::nodes::{self, MAX_READS};
 /// Pause between two rounds. A pod may be waiting for the next one.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// The silent nodes that were found in service, each with the resource version of its Node then.
-type InService = BTreeMap<String, String>;
+/// How long a taint still counts once its Node is deleted. That is long enough for the leader to find the node silent.
+const TAINT_LASTS: Duration = Duration::from_secs(120);
+
+/// What earlier rounds have read.
+#[derive(Default)]
+struct Seen {
+    /// The silent nodes that were in service, each with the resource version of its Node then.
+    in_service: BTreeMap<String, String>,
+    /// When a Node last had the taint. It counts only while a pod waits for the node, so that each round reads it again.
+    tainted: BTreeMap<String, Instant>,
+}
 
 pub(super) async fn run(controller: &Controller) {
-    let mut in_service = InService::new();
+    let mut seen = Seen::default();
     loop {
-        let result = Box::pin(round(controller, &mut in_service)).await;
+        let result = Box::pin(seen.round(controller)).await;
         sleep(controller.end_round("out_of_service", result).min(PAUSE)).await;
     }
 }
 
-async fn round(controller: &Controller, in_service: &mut InService) -> Result<()> {
-    let v1::AskAboutNodesResponse { silent, awaited, .. } = ask(controller, Vec::new()).await?;
-    let (silent, mut need_no_wait) = (BTreeSet::from_iter(silent), Vec::new());
-    // The mirror may lag behind a taint that is only a moment old.
-    for name in awaited.into_iter().take(MAX_READS) {
-        in_service.remove(&name);
-        if !is_off(controller, &name).await? {
-            need_no_wait.push(name);
+impl Seen {
+    async fn round(&mut self, controller: &Controller) -> Result<()> {
+        let v1::AskAboutNodesResponse { silent, awaited, .. } = ask(controller, Vec::new()).await?;
+        let (silent, awaited) = (BTreeSet::from_iter(silent), BTreeSet::from_iter(awaited));
+        self.tainted.retain(|name, at| awaited.contains(name) && at.elapsed() < TAINT_LASTS);
+        self.in_service.retain(|name, _| silent.contains(name));
+        let mut need_no_wait = Vec::new();
+        // The mirror may lag behind a taint that is only a moment old.
+        for name in awaited.into_iter().take(MAX_READS) {
+            if !self.is_off(controller, &name).await? {
+                need_no_wait.push(name);
+            } else if silent.contains(&name) {
+                release(controller, &name).await?;
+            }
         }
-    }
-    if !need_no_wait.is_empty() {
-        ask(controller, need_no_wait).await?;
-    }
-    in_service.retain(|name, _| silent.contains(name));
-    let changed = silent.into_iter().filter_map(|name| {
-        let version = controller.nodes.get(&name)?.resource_version.clone();
-        (in_service.get(&name) != Some(&version)).then_some((name, version))
-    });
-    for (name, version) in Vec::from_iter(changed.take(MAX_READS)) {
-        if is_off(controller, &name).await? {
-            release(controller, &name).await?;
-        } else {
-            in_service.insert(name, version);
+        if !need_no_wait.is_empty() {
+            ask(controller, need_no_wait).await?;
         }
+        let changed = silent.into_iter().filter_map(|name| {
+            let version = controller.nodes.get(&name)?.resource_version.clone();
+            let is_done =
+                self.tainted.contains_key(&name) || self.in_service.get(&name) == Some(&version);
+            (!is_done).then_some((name, version))
+        });
+        for (name, version) in Vec::from_iter(changed.take(MAX_READS)) {
+            if self.is_off(controller, &name).await? {
+                release(controller, &name).await?;
+            } else {
+                self.in_service.insert(name, version);
+            }
+        }
+        Ok(())
     }
-    Ok(())
+
+    /// A deleted Node alone proves nothing, since its machine can run on.
+    async fn is_off(&mut self, controller: &Controller, name: &str) -> Result<bool> {
+        if controller.settings.keep_out_of_service {
+            return Ok(false);
+        }
+        match nodes::read(controller, name).await?.as_ref().map(nodes::is_out_of_service) {
+            Some(true) => drop(self.tainted.insert(name.to_owned(), Instant::now())),
+            Some(false) => drop(self.tainted.remove(name)),
+            None => {}
+        }
+        Ok(self.tainted.contains_key(name))
+    }
 }
 
 async fn ask(
@@ -66,17 +95,13 @@ async fn ask(
     answer.map_err(Error::call("the silent nodes were not read"))
 }
 
-/// A deleted Node proves nothing, since its machine can run on.
-async fn is_off(controller: &Controller, name: &str) -> Result<bool> {
-    Ok(!controller.settings.keep_out_of_service
-        && nodes::read(controller, name).await?.as_ref().is_some_and(nodes::is_out_of_service))
-}
-
 async fn release(controller: &Controller, name: &str) -> Result<()> {
     let (session, node) = (&controller.session, Some(controller.node(name)));
     let answer = session.client.release_node(v1::ReleaseNodeRequest { node }, session.budget());
     let released = match answer.await {
-        Ok(answer) => counted(answer.released, "attachment"),
+        // Another controller was faster, or the node was skipped.
+        Ok(answer) if answer.released == 0 => "keeps no address for it".to_owned(),
+        Ok(answer) => format!("has released {}", counted(answer.released, "attachment")),
         // The node has called.
         Err(error) if error.reason == Some(Reason::RevisionMismatch) => return Ok(()),
         Err(error) => {
@@ -86,7 +111,7 @@ async fn release(controller: &Controller, name: &str) -> Result<()> {
         }
     };
     controller.health.count("node_released");
-    let note = format!("The node is out of service and silent, so Quorate has released {released}");
+    let note = format!("The node is out of service and silent, so Quorate {released}");
     controller.announce_node(name, "AddressesReleased", &note).await;
     Ok(())
 }

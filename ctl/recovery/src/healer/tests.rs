@@ -52,6 +52,7 @@ fn ending(
     let list = |(node, condition): (Node, NodeCondition)| NodeList {
         cluster: node.cluster,
         nodes: vec![ListedNode {
+            owners: Vec::new(),
             name: node.name,
             condition: condition.into(),
             addresses: vec!["10.0.0.7".into()],

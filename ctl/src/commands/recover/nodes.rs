@@ -173,8 +173,8 @@ async fn skip(session: &Session, node: &v1::Node) -> Result<()> {
         .into_iter()
         .find(|it| it.cluster == node.cluster)
         .unwrap_or_default();
-    let addresses =
-        list.nodes.into_iter().find(|it| it.name == node.name).unwrap_or_default().addresses;
+    let v1::ListedNode { addresses, owners, .. } =
+        list.nodes.into_iter().find(|it| it.name == node.name).unwrap_or_default();
     let (failed, node) =
         (Error::call(format!("{} was not skipped", node_name(node))), Some(node.clone()));
     let answer = if addresses.is_empty() {
@@ -184,7 +184,8 @@ async fn skip(session: &Session, node: &v1::Node) -> Result<()> {
             .await
             .map(drop)
     } else {
-        let request = v1::SkipSilentNodeRequest { incarnation: list.incarnation, node, addresses };
+        let request =
+            v1::SkipSilentNodeRequest { incarnation: list.incarnation, node, addresses, owners };
         session.client.skip_silent_node(request, session.budget()).await.map(drop)
     };
     answer.map_err(failed)

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use quorate_proto::limits::{MAX_NODES, MAX_SHOWN, MAX_SHOWN_IN_LIST};
+use quorate_proto::limits::{MAX_NODES, MAX_SHOWN, MAX_SHOWN_IN_LIST, MAX_SHOWN_OWNERS};
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
 use tonic::Status;
@@ -33,6 +33,10 @@ fn check_list(list: &v1::NodeList) -> Result<(), Malformed> {
     parse::each("list.nodes", &list.nodes, MAX_NODES, |field, node| {
         parse::bounded(format_args!("{field}.addresses"), &node.addresses, MAX_SHOWN)?;
         parse::name(format_args!("{field}.name"), &node.name)
+    })?;
+    let owners = Vec::from_iter(list.nodes.iter().flat_map(|node| &node.owners));
+    parse::each("list.nodes.owners", &owners, MAX_SHOWN_OWNERS, |field, it| {
+        crate::codec::command::shown_owner(field, it)
     })?;
     let all = Vec::from_iter(list.nodes.iter().flat_map(|node| &node.addresses));
     parse::each("list.nodes.addresses", &all, MAX_SHOWN_IN_LIST, |field, it| {

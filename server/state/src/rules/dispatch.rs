@@ -80,8 +80,8 @@ impl Apply<'_> {
             }
             Command::SkipNode(node) => self.skip_node(node),
             Command::SkipNodeByForce(node) => self.skip_node_by_force(node),
-            Command::SkipSilentNode { incarnation, node, addresses } => {
-                self.skip_silent_node(incarnation, node, addresses)
+            Command::SkipSilentNode { incarnation, node, addresses, owners } => {
+                self.skip_silent_node(incarnation, node, addresses, owners)
             }
             Command::FinishRecovery { nodes } => self.finish_recovery(nodes),
             Command::RaiseVersion(version) => Ok(self.raise_version(*version)),

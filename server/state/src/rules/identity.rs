@@ -11,7 +11,7 @@ use crate::index::vm::{Vm, is_same_interface, returning};
 use crate::model::command::Allocate;
 use crate::model::record::{Allocation, Rank, Waiter};
 use crate::model::replay::Old;
-use crate::model::types::{AttachmentKey, Pod};
+use crate::model::types::{AttachmentKey, NodeKey, Pod, Revision};
 
 /// Most allocations of one identity that count as predecessors. Many pods can have one configured identity.
 const MAX_PREDECESSORS: usize = 64;
@@ -49,8 +49,9 @@ impl State {
         Some(format!("{}/{}/{}", attachment.node.cluster, pod.namespace, identity.name))
     }
 
-    /// The allocations on other nodes whose addresses this request could get, if they had ended. None if it needs no new address.
-    pub fn predecessors(&self, request: &Allocate) -> Vec<Arc<Allocation>> {
+    /// The other nodes whose addresses this request could get if they were released, each with the revision since which it has
+    /// them. None if the request needs no new address.
+    pub fn predecessors(&self, request: &Allocate) -> Vec<(NodeKey, Revision)> {
         let Allocate { attachment, pod, live_migration, .. } = request;
         let has_own = self.allocations.get(attachment).is_some()
             || self.allocations.of_pod(attachment, &pod.uid).is_some();
@@ -64,7 +65,9 @@ impl State {
                 && self.returning_identity(&other.attachment, &other.pod) == identity
         };
         let alike = self.allocations.of_identity(pod).take(MAX_PREDECESSORS);
-        alike.map(Packed::unpack).filter(is_predecessor).collect()
+        let held = alike.map(Packed::unpack).filter(is_predecessor);
+        let shown = identity.iter().flat_map(|it| self.shown_for(it, &attachment.ifname));
+        held.map(|it| (it.attachment.node.clone(), it.revision)).chain(shown).collect()
     }
 
     /// The uid under which a pod finds its cooling addresses. One that would be [stored](Waiter::stored) like an

@@ -114,7 +114,8 @@ impl Machines {
                 ),
                 Condition::Well | Condition::Broken => (NodeCondition::Ready, Vec::new()),
             };
-            v1::ListedNode { name: it.node.name(), condition: condition.into(), addresses }
+            let (name, condition) = (it.node.name(), condition.into());
+            v1::ListedNode { name, condition, addresses, owners: Vec::new() }
         };
         self.0.iter().filter(|it| it.kubernetes == kubernetes).map(listed).collect()
     }

@@ -21,7 +21,10 @@ const SECRETS: &str = "/api/v1/namespaces/kube-system/secrets";
 
 /// With the Secrets that the chart's hook makes, and two nodes.
 pub(super) async fn start(replicas: usize) -> Result<(Site, Worker, Worker)> {
-    let site = Site::with_replicas(replicas).await?;
+    prepare(Site::with_replicas(replicas).await?).await
+}
+
+pub(super) async fn prepare(site: Site) -> Result<(Site, Worker, Worker)> {
     let mut hook = Command::new(site.cluster.binaries().ctl());
     output_of(hook.env("KUBECONFIG", site.api.kubeconfig("admin")).args([
         "hook",
@@ -44,7 +47,7 @@ pub(super) async fn start(replicas: usize) -> Result<(Site, Worker, Worker)> {
     Ok((site, a, b))
 }
 
-async fn set_ready(site: &Site, node: &str, status: &str) -> Result<()> {
+pub(super) async fn set_ready(site: &Site, node: &str, status: &str) -> Result<()> {
     site.patch(
         &format!("nodes/{node}/status"),
         json!({"status": {"conditions": [{"type": "Ready", "status": status}]}}),

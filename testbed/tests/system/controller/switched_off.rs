@@ -7,7 +7,9 @@ use quorate_testbed::wait::until;
 use quorate_testbed::worker::Worker;
 use serde_json::json;
 
+use super::healing::{self, HEALS, set_ready, until_kept};
 use super::site::Site;
+use crate::replication::recover::lose;
 use crate::replication::recovery::Container;
 
 const RANGE: &str = "10.20.0.0/24";
@@ -56,6 +58,9 @@ async fn only_a_node_that_is_tainted_and_silent_passes_its_addresses_on() -> Res
         "{refused}"
     );
     site.start_controller("--interval=200ms")?;
+    // A taint that the controller has seen outlasts its Node.
+    site.rounds("out_of_service", "ok", 2).await?;
+    site.delete("nodes/off").await?;
     assert_eq!(start_pod(&heard, "db-0", "second-0").await?, of_off);
     site.until_event("off Normal AddressesReleased: The node is out of service").await?;
     site.until_ctl("audit -o csv", "ReleaseNode").await?;
@@ -71,4 +76,37 @@ async fn only_a_node_that_is_tainted_and_silent_passes_its_addresses_on() -> Res
     site.until_event("cut Normal AddressesReleased").await?;
     off.restart(&site.cluster, &site.cluster.endpoints()).await?;
     start_pod(&off, "db-3", "first-3").await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kubernetes"]
+async fn the_pods_of_a_skipped_node_pass_their_addresses_on_too() -> Result<()> {
+    let arguments = format!(
+        "--expected-controller={CLUSTER} --healing-controller={CLUSTER} --min-silence-s=60"
+    );
+    let site = Site::with_config(Config { replicas: 1, ..Config::with_arguments(&arguments) });
+    let (mut site, a, mut b) = healing::prepare(site.await?).await?;
+    site.start_controller(&format!("{HEALS} --interval=300ms"))?;
+    site.api.kubectl("create namespace shop")?;
+    site.api.kubectl("--namespace shop create serviceaccount default")?;
+    let mut shown = Vec::new();
+    for name in ["job", "db-0"] {
+        let address = start_pod(&b, name, name).await?;
+        let status = json!([{"name": "shop/blue", "interface": "eth0", "ips": [address]}]);
+        let annotations = json!({"k8s.v1.cni.cncf.io/network-status": status.to_string()});
+        let pod = json!({"metadata": {"name": name, "annotations": annotations},
+            "spec": {"nodeName": "b", "containers": [{"name": name, "image": name}]}});
+        site.api.send("POST", "/api/v1/namespaces/shop/pods", &pod).await?;
+        shown.push(address);
+    }
+    until_kept(&site).await?;
+    b.agent.kill()?;
+    set_ready(&site, "b", "Unknown").await?;
+    lose(&mut site.cluster, &[0]).await?;
+    site.until_event("It has gone on without local/b").await?;
+
+    taint(&site, "b").await?;
+    assert_eq!(start_pod(&a, "db-0", "successor").await?, shown[1]);
+    assert_ne!(start_pod(&a, "web", "web").await?, shown[0]);
+    Ok(())
 }

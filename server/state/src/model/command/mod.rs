@@ -10,6 +10,7 @@ mod declaration;
 mod handover;
 mod report;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 pub use self::attachment::{
@@ -22,7 +23,9 @@ pub use self::handover::{CheckedBy, Confirm, Confirmation, Foreign, HandoverSpec
 pub use self::report::{NodeReport, ReportedAddress, ReportedAttachment, Retirements};
 use crate::model::access::AccessCommand;
 use crate::model::placement::Labels;
-use crate::model::types::{AddressKey, AttachmentKey, ClusterTime, NodeKey, PoolKey, Revision};
+use crate::model::types::{
+    AddressKey, AttachmentKey, ClusterTime, NodeKey, Pod, PoolKey, Revision,
+};
 
 /// One request in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,6 +160,8 @@ pub enum Command {
         node: NodeKey,
         /// The addresses. Pods do not show their address space.
         addresses: Vec<IpAddr>,
+        /// The pod and the name of its interface, for the addresses whose pods are expected to return.
+        owners: BTreeMap<IpAddr, (Pod, String)>,
     },
     /// An operator confirms that the list of nodes is complete. If all of them have reported, the
     /// recovery ends and new addresses are assigned again.

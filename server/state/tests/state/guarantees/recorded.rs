@@ -389,9 +389,17 @@ impl World {
         let free = addresses.iter().filter(|it| self.state.holds(SPACE, **it).next().is_none());
         let free = Vec::from_iter(free.map(|it| (*it, node(index))));
         let (incarnation, owners) = (self.state.cluster().incarnation.clone(), self.stored());
-        if self.say(&Command::SkipSilentNode { incarnation, node: node(index), addresses }).is_ok()
-            && self.state.is_unreported(&node(index))
-        {
+        let shown = self.running.iter().filter(|it| it.answer.attachment.node == node(index));
+        let shown = shown.map(|Container { answer, .. }| {
+            (address(answer), (answer.pod.clone(), answer.attachment.ifname.clone()))
+        });
+        let skip = Command::SkipSilentNode {
+            incarnation,
+            node: node(index),
+            addresses,
+            owners: shown.collect(),
+        };
+        if self.say(&skip).is_ok() && self.state.is_unreported(&node(index)) {
             self.shown.extend(free);
         }
         assert_eq!(self.stored(), owners, "a shown address has changed an owner");
@@ -399,9 +407,14 @@ impl World {
 
     fn release_node(&mut self, index: u8) {
         let silent_at = self.state.cluster().revision;
+        let shown =
+            Vec::from_iter(self.shown.iter().filter(|it| it.1 == node(index)).map(|it| it.0));
         if self.state.has_version_5()
             && self.say(&Command::ReleaseNode { node: node(index), silent_at }).is_ok()
         {
+            for address in shown {
+                assert!(self.state.hold(SPACE, address).is_some(), "{address} is free at once");
+            }
             self.end_protection(|it| it.answer.attachment.node == node(index));
         }
     }

@@ -86,12 +86,8 @@ pub(super) fn command(command: &Command) -> storage::Command {
         Command::SkipNodeByForce(node) => Message::SkipNodeByForce(view::node(node)),
         Command::SettingsKept => Message::SettingsKept(storage::SettingsKept {}),
         Command::PoolsChecked(revision) => Message::PoolsChecked(view::revision(*revision)),
-        Command::SkipSilentNode { incarnation, node, addresses } => {
-            Message::SkipSilentNode(v1::SkipSilentNodeRequest {
-                incarnation: incarnation.clone(),
-                node: Some(view::node(node)),
-                addresses: addresses.iter().map(ToString::to_string).collect(),
-            })
+        Command::SkipSilentNode { incarnation, node, addresses, owners } => {
+            skip_silent(incarnation, node, addresses, owners)
         }
         Command::FinishRecovery { nodes } => {
             Message::FinishRecovery(message!(v1::FinishRecoveryRequest {
@@ -202,6 +198,25 @@ fn collect(all: &Collect) -> v1::CollectRequest {
         boot_id: &all.boot_id,
         machine_id: &all.machine_id,
         victims: victims
+    })
+}
+
+fn skip_silent(
+    incarnation: &str,
+    node: &NodeKey,
+    addresses: &[std::net::IpAddr],
+    owners: &std::collections::BTreeMap<std::net::IpAddr, (quorate_state::types::Pod, String)>,
+) -> Message {
+    let owners = owners.iter().map(|(address, (pod, ifname))| v1::ShownOwner {
+        address: address.to_string(),
+        pod: Some(view::pod(pod)),
+        ifname: ifname.clone(),
+    });
+    Message::SkipSilentNode(v1::SkipSilentNodeRequest {
+        incarnation: incarnation.to_owned(),
+        node: Some(view::node(node)),
+        addresses: texts(addresses),
+        owners: owners.collect(),
     })
 }
 

@@ -408,12 +408,18 @@ pub(super) fn revision(words: &Words<'_>, name: &str) -> Result<Option<Revision>
     words.text(name).map(|index| Ok(Revision { index: parse(index)?, position: 0 })).transpose()
 }
 
-/// `skip-silent INCARNATION NODE ADDRESS,…`
+/// `skip-silent INCARNATION NODE ADDRESS,… [pod=NAMESPACE/NAME]`, where the pod shows the first address.
 fn skip_silent(words: &Words<'_>) -> Result<Command, String> {
+    let addresses: Vec<_> = words.plain(2)?.split(',').map(parse).collect::<Result<_, _>>()?;
+    let owner = words.text("pod").and_then(|it| it.split_once('/')).map(|(namespace, name)| {
+        let pod = Pod { namespace: namespace.into(), name: name.into(), ..Pod::default() };
+        (pod, "net1".to_owned())
+    });
     Ok(Command::SkipSilentNode {
         incarnation: words.plain(0)?.to_owned(),
         node: node(words.plain(1)?),
-        addresses: words.plain(2)?.split(',').map(parse).collect::<Result<_, _>>()?,
+        owners: addresses.iter().copied().zip(owner).collect(),
+        addresses,
     })
 }
 
