@@ -146,7 +146,7 @@ fn interpret(verb: &str, within: Duration, outcome: Outcome) -> (What, Option<Ou
 }
 
 /// Runs the plugin. Dropping the future kills the process.
-async fn execute(run: Run<'_>) -> Result<Outcome> {
+pub(super) async fn execute(run: Run<'_>) -> Result<Outcome> {
     let Run { mut program, verb, sandbox: Sandbox { id, pod }, config, netns, .. } = run;
     let pod = pod.name;
     let args = format!(

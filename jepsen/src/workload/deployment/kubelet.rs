@@ -8,11 +8,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result, bail};
 use futures::future::try_join_all;
 use serde_json::Value;
 
-use super::call::Run;
+use super::call::{Run, execute};
 use super::netns::Netns;
 use super::sandbox::{Pod, Sandbox};
 use super::site::Site;
@@ -21,6 +21,8 @@ use super::site::Site;
 const BACK_OFF: Duration = Duration::from_secs(1);
 /// Maximum number of attempts of a DEL.
 const DEL_ATTEMPTS: usize = 2;
+/// Maximum number of sandboxes for the first pod. Together they take longer than a doubt can.
+const FIRST_ATTEMPTS: usize = 70;
 /// Pods that do not run after this time are given up, so that every run ends.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -128,6 +130,28 @@ async fn del_with_retry<'a>(
         process = site.process();
     }
     Ok(process)
+}
+
+/// Gives one pod an address and releases that, outside the history.
+///
+/// The first ADD in a pool waits until every agent has checked its containers for one leader. Under faults that end a leader
+/// every few seconds, no pod would ever run.
+pub(super) async fn end_first_doubt(site: &Site) -> Result<()> {
+    let node = site.nodes.first().context("there is no node")?;
+    let pod = Pod { node, name: "first", swallows: false, add_timeout: CREATE_TIMEOUT };
+    for attempt in 0..FIRST_ATTEMPTS {
+        let sandbox = Sandbox { pod, id: format!("first-s{attempt}") };
+        let namespace = site.namespace(&sandbox).await?;
+        let netns = &namespace.path().display().to_string();
+        let added = execute(Run { netns, ..site.run("ADD", &sandbox, &node.network) }).await?;
+        execute(Run { netns, ..site.run("DEL", &sandbox, &node.network) }).await?;
+        namespace.remove().await?;
+        if added.addresses().is_ok() {
+            return Ok(());
+        }
+        tokio::time::sleep(BACK_OFF).await;
+    }
+    bail!("the first pod has got no address in {FIRST_ATTEMPTS} attempts")
 }
 
 /// Creates and deletes waves of pods: as many as the scale says or, if it does not limit them, until `stop` is set.

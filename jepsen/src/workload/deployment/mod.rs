@@ -66,7 +66,12 @@ async fn prepare(setting: &Setting) -> Result<()> {
     if !matches!(outcome, Outcome::Ok(_)) {
         bail!("cannot create the pool of the deployment: {outcome:?}");
     }
-    setting.kept.put(Site::create(scale, setting).await?);
+    let site = Site::create(scale, setting).await?;
+    // A fixed number of waves is a measurement, to which that wait belongs.
+    if site.scale.waves.is_none() {
+        kubelet::end_first_doubt(&site).await?;
+    }
+    setting.kept.put(site);
     Ok(())
 }
 
