@@ -70,6 +70,38 @@ impl<'a> Identity<'a> {
     }
 }
 
+/// The workload that the pods of an identity may belong to: the identity of a virtual machine, or that of a StatefulSet's
+/// pod without its number. What stands before the name, such as `CLUSTER/NAMESPACE/`, stays.
+pub fn workload_of(identity: &str) -> Option<&str> {
+    let name = identity.rsplit('/').next()?;
+    if name.starts_with(LAUNCHER_PREFIX) {
+        return Some(identity);
+    }
+    number_of(name).map(|_| identity.trim_end_matches(|it: char| it.is_ascii_digit()))
+}
+
+/// The number at the end of a pod's name, as in a StatefulSet.
+pub fn number_of(pod: &str) -> Option<u16> {
+    let is_numbered = Identity::of(pod, None).origin == Origin::Numbered;
+    pod.rsplit('-').next().filter(|_| is_numbered)?.parse().ok()
+}
+
+/// Kind and name of a [workload](workload_of) in Kubernetes, such as `StatefulSet shop/db`.
+pub fn describe_workload(workload: &str) -> String {
+    let mut parts = workload.rsplit('/');
+    let (name, namespace) = parts.next().zip(parts.next()).unwrap_or_default();
+    match name.strip_prefix(LAUNCHER_PREFIX) {
+        Some(vm) => format!("VirtualMachine {namespace}/{vm}"),
+        None => format!("StatefulSet {namespace}/{}", name.trim_end_matches('-')),
+    }
+}
+
+/// Whether the identity of a reservation stands for many pods: `*`, `NAMESPACE/*` or `CLUSTER/NAMESPACE/*`. These get its
+/// addresses only by naming them.
+pub fn is_pattern(identity: &str) -> bool {
+    identity.rsplit('/').next() == Some("*")
+}
+
 /// Whether this is the name of a launcher pod that Kubernetes may have cut.
 pub fn is_cut(pod: &str) -> bool {
     pod.starts_with(LAUNCHER_PREFIX) && pod.len() >= CUT_AT
@@ -112,6 +144,19 @@ mod tests {
             ("7", None, "7", Other),
         ] {
             assert_eq!(Identity::of(pod, configured), Identity { name, origin });
+        }
+    }
+
+    #[test]
+    fn an_identity_names_its_workload() {
+        for (identity, expected) in [
+            ("k/shop/db-12", Some("StatefulSet shop/db")),
+            ("k/shop/db-2-0", Some("StatefulSet shop/db-2")),
+            ("k/dev/virt-launcher-db-1", Some("VirtualMachine dev/db-1")),
+            ("k/shop/mail", None),
+            ("k/shop-1/web-24567", None),
+        ] {
+            assert_eq!(workload_of(identity).map(describe_workload).as_deref(), expected);
         }
     }
 

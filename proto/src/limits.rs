@@ -66,6 +66,8 @@ pub const MAX_SHOWN: usize = 4_096;
 pub const MAX_SHOWN_IN_LIST: usize = 50_000;
 /// Most of these that come with their pods.
 pub const MAX_SHOWN_OWNERS: usize = 2_000;
+/// Most StatefulSets and VirtualMachines that the cluster keeps.
+pub const MAX_WORKLOADS: usize = 100_000;
 /// Most addresses of a space that probes reserve for one MAC address. A device with more is probably a router with proxy ARP.
 pub const MAX_ANSWERS_OF_MAC: usize = 16;
 /// Most addresses of a space that probes reserve.

@@ -221,8 +221,8 @@ pub enum RunEvent {
         /// Its address from now on.
         address: Option<String>,
     },
-    /// Something is wrong after a node was tainted as out of service.
-    AfterTaint(AfterTaint),
+    /// A node or a workload has lost an address that it should have kept.
+    LostAddress(LostAddress),
     /// In that address space, the plugin has refused an address because another pod of its node uses it.
     AssignedInUse {
         /// The pod to which the cluster has assigned it.
@@ -297,13 +297,15 @@ pub enum AfterLoss {
     },
 }
 
-/// What must not follow from the taint of a node.
+/// Who has lost an address that it should have kept.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum AfterTaint {
+pub enum LostAddress {
     /// This node has lost its addresses, although its agent was calling all the time.
     HeardNodeReleased(String),
     /// This pod has another address than its predecessor on the node that is off.
     OtherAddress(String),
+    /// Another pod has got the address that waited for this one, although its workload exists.
+    Taken(String),
 }
 
 /// What happens to the process of a replica.

@@ -117,7 +117,8 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     }
     if cluster.plan().healings > 0 {
         Box::pin(cluster.heal_repeatedly()).await?;
-        return Box::pin(cluster.taint_nodes()).await;
+        Box::pin(cluster.taint_nodes()).await?;
+        return Box::pin(cluster.stop_workloads()).await;
     }
     cluster.make_pools().await?;
     // The agents' time to connect to a new cluster would take a good part of the load.
@@ -207,6 +208,7 @@ async fn recover(cluster: &Cluster) {
         cluster.finish_late_recovery().await;
         cluster.accept_risks(|_| true).await.unwrap_or_default();
         cluster.abandon_takeover().await;
+        cluster.end_waits().await.unwrap_or_default();
         refill(cluster).await;
         for seat in 0..cluster.size() {
             cluster.list_all(seat).await;

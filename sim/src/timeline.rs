@@ -137,7 +137,7 @@ fn describe<'a>(
         RunEvent::DeletedNodeHeard { node, .. } => (node, "is deleted, and calls".to_owned()),
         RunEvent::DeletedNodeRetired { node, .. } => (node, "is retired as deleted".to_owned()),
         RunEvent::AfterLoss(seen) => ("operator", format!("sees {seen:?}")),
-        RunEvent::AfterTaint(seen) => ("operator", format!("sees {seen:?}")),
+        RunEvent::LostAddress(seen) => ("operator", format!("sees {seen:?}")),
         RunEvent::ClusterOmitted => ("operator", "finishes with too short a list".to_owned()),
         RunEvent::NodeBooted { node } => (node, "boots".to_owned()),
         RunEvent::NodeDied { node, for_good } => (node, death(*for_good).to_owned()),

@@ -136,7 +136,10 @@ fn owner(owner: &v1::Allocation, kept: Option<KeptAddress>) -> Html {
 fn facts(space: &str, found: &v1::GetAddressResponse) -> Html {
     html! {
         @if !found.identity.is_empty() { dt { "Stays with" } dd { (Text(&found.identity)) } }
-        @if let Some(rest) = &found.rest { dt { "Free in" } dd { (roughly(rest.left_ms)) } }
+        @if let Some(rest) = &found.rest {
+            @if rest.workload.is_empty() { dt { "Free in" } dd { (roughly(rest.left_ms)) } }
+            @else { dt { "Waits until" } dd { (Text(&rest.workload)) " is deleted" } }
+        }
         @if let Some(kept) = &found.reservation {
             dt { "Reserved for" } dd { @if kept.identity.is_empty() { "no pod" } @else { (Text(&kept.identity)) } }
             @if let Some(device) = &kept.responder {

@@ -20,6 +20,7 @@ fn scripted(call: Call) -> Result<Answer, Status> {
                 released_by: Some(attachment("worker-3", "cafe")),
                 rested_ms: 180_000,
                 left_ms: 9_000,
+                workload: String::new(),
             };
             let line =
                 |line| v1::AddressInfo { pool: "prod".into(), rest: Some(rest.clone()), ..line };

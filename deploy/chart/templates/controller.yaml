@@ -125,6 +125,9 @@ metadata:
     {{- include "quorate.labels" "controller" | nindent 4 }}
 rules:
   - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch] }
+  # Addresses wait for as long as these exist. It asks only for their metadata.
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch] }
+  - { apiGroups: [kubevirt.io], resources: [virtualmachines], verbs: [get, list, watch] }
   {{- if .heals }}
   # Only in a recovery, for the addresses on nodes that are down.
   - { apiGroups: [""], resources: [pods], verbs: [list] }

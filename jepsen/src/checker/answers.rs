@@ -82,6 +82,8 @@ struct Requests<'a> {
     pods: BTreeMap<(&'a str, &'a str), Vec<&'a Operation>>,
     /// When each node first used an epoch.
     epochs: BTreeMap<&'a str, BTreeMap<u64, Nanos>>,
+    /// When addresses may first have been reserved for a pod, by its name.
+    reserved: BTreeMap<&'a str, Nanos>,
 }
 
 impl<'a> Requests<'a> {
@@ -92,8 +94,14 @@ impl<'a> Requests<'a> {
             ends: BTreeMap::new(),
             pods: BTreeMap::new(),
             epochs: BTreeMap::new(),
+            reserved: BTreeMap::new(),
         };
         for operation in operations {
+            if let Call::Reserve { identity, .. } = &operation.call
+                && let Some((_, pod)) = identity.split_once('/').filter(|_| operation.may_count())
+            {
+                requests.reserved.entry(pod).or_insert(operation.began);
+            }
             let Some((owner, stamp)) = operation.call.owner().zip(operation.call.stamp()) else {
                 continue;
             };
@@ -206,7 +214,9 @@ impl<'a> Requests<'a> {
                 let taken = requested
                     .iter()
                     .any(|address| self.may_be_taken(address, owner, operation.began, ended));
-                (taken, "requested")
+                // A pod also waits while another one has its reserved address.
+                let is_reserved = self.reserved.get(pod.as_str()).is_some_and(|at| *at < ended);
+                (taken || is_reserved, "requested")
             }
             "ADDRESS_OUTSIDE_POOLS" => {
                 let of_all: Vec<String> = slots.iter().flatten().cloned().collect();

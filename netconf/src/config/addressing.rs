@@ -15,6 +15,7 @@
 //! | `gateway` | both | of whereabouts' ranges of the same family, and of host-local's ranges that contain it |
 //! | `routes`, `dns`, `resolvConf`, `addresses` | all | copied into the result |
 //! | `args.cni.ips`, `runtimeConfig.ips`, `CNI_ARGS` `IP` | all | requested addresses |
+//! | `args.cni.among` | Quorate | the set from which the pod gets its addresses |
 //! | `identity`, `args.cni.identity`, `liveMigration` | Quorate | which pods get the same addresses |
 //! | `probe` | Quorate | when the plugin asks the wire for the addresses |
 //! | `lenient`, `wholePrefix`, `allowOffSubnetGateway`, `strict` | Quorate | which bounds, and which keys without effect, are accepted |
@@ -27,6 +28,7 @@ use quorate_proto::limits::{MAX_LIST, MAX_NAME_BYTES, MAX_SLOTS};
 use quorate_proto::v1;
 
 use super::address::{parse_cidr, parse_ip};
+use super::among::Among;
 use super::error::Error;
 use super::fields::Fields;
 use super::network::Network;
@@ -50,6 +52,8 @@ pub struct Addressing {
     pub slots: Vec<v1::Slot>,
     /// Certain addresses that the pod should get.
     pub requested: Vec<IpAddr>,
+    /// `args.cni.among`.
+    pub among: Among,
     /// `identity`.
     pub identity: identity::Configured,
     /// `liveMigration`.
@@ -118,6 +122,7 @@ impl Addressing {
                 uid: args.pod_uid,
             }),
             live_migration: self.live_migration,
+            among: self.among.to_wire(),
             bridge_is_gateway: self.bridge_is_gateway && may_lack_gateway,
             routers: self.routers().iter().take(MAX_LIST).map(ToString::to_string).collect(),
             exclude: self.exclude.iter().map(ToString::to_string).collect(),
@@ -154,12 +159,11 @@ impl Addressing {
         let rules = rules(ipam, &mut slots);
         slots.context.rules = rules;
         let space = space(ipam, &mut slots);
-        let runtime = top.object("runtimeConfig");
-        let mut runtime = slots.keep(runtime);
+        let mut runtime = slots.keep(top.object("runtimeConfig"));
         let mut arguments = slots.keep(top.object("args"));
         let mut of_pod = slots.keep(arguments.object("cni"));
         let requested = requested::ips(&mut of_pod, &mut runtime, args, &mut slots.remarks);
-        let Requested { ips: requested, by_args } = slots.keep(requested);
+        let Requested { ips: requested, among, by_args } = slots.keep(requested);
         let identity = identity::read(ipam, &mut of_pod, &mut slots.remarks);
         let gateways = slots.keep(requested::gateways(args));
         let gateway = slots.keep(whereabouts::gateway(ipam));
@@ -189,6 +193,7 @@ impl Addressing {
             exclude: Vec::new(),
             bridge_is_gateway: reserved.has_bridge(),
             requested,
+            among,
             identity: slots.keep(identity),
             live_migration: slots.keep(ipam.flag("liveMigration")),
             probe: slots.keep(Probe::read(ipam, top)),

@@ -53,7 +53,8 @@ pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
 }
 
 /// Keys of `ipam` that choose addresses, gateways or routes.
-const OF_ADDRESSES: [&str; 16] = [
+const OF_ADDRESSES: [&str; 17] = [
+    "among",
     "range",
     "range_start",
     "range_end",

@@ -17,6 +17,7 @@
 
 pub mod address;
 pub mod addressing;
+mod among;
 pub mod error;
 pub mod fields;
 pub mod flatfile;

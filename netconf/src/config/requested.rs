@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use quorate_proto::limits::MAX_SLOTS;
 
 use super::address::{parse_cidr, parse_ip_of};
+use super::among::Among;
 use super::error::Error;
 use super::fields::Fields;
 use super::remark::Remark;
@@ -20,6 +21,8 @@ use crate::cni::result::AddResult;
 pub struct Requested {
     /// The addresses without duplicates.
     pub ips: Vec<IpAddr>,
+    /// The set that the pod names.
+    pub among: Among,
     /// Whether `IP` of `CNI_ARGS` is among them.
     pub by_args: bool,
 }
@@ -59,7 +62,9 @@ pub fn ips(
         let field = "requested addresses".to_owned();
         return Err(Error::TooMany { field, count: ips.len(), limit: MAX_SLOTS });
     }
-    Ok(Requested { ips, by_args })
+    let among = Among::read(of_pod)?;
+    among.request(&args.pod_name, &mut ips)?;
+    Ok(Requested { ips, among, by_args })
 }
 
 /// Reads `GATEWAY` of `CNI_ARGS`. Each gateway applies to the addresses in its network.

@@ -21,6 +21,7 @@ impl<'a> Privacy<'a> {
     pub(super) fn refusal(self, mut refusal: Refusal) -> Refusal {
         if self.0.is_some()
             && let Refusal::AddressTaken { address, holder }
+            | Refusal::ReservedInUse { address, holder }
             | Refusal::GatewayInUse { address, holder } = &mut refusal
             && !matches!(Vec::from_iter(holder.splitn(3, '/'))[..], [cluster, node, _] if self.shows(cluster, node))
         {

@@ -88,6 +88,10 @@ pub(super) fn pods_running(message: &dyn Display) -> Status {
     with_metadata(Code::FailedPrecondition, Reason::AddressTaken, message, cause)
 }
 
+/// What is wrong with a field that the cluster's version does not know yet.
+pub(super) const NEEDS_VERSION_5: &str =
+    "needs cluster version 5: run `quoratectl cluster upgrade`";
+
 /// An ADD has to wait, since a running pod may use the address that it should get.
 pub(super) fn in_doubt(remedy: &str, message: &dyn Display) -> Status {
     let metadata = vec![(CAUSE, IN_DOUBT.to_owned()), ("remedy", remedy.to_owned())];

@@ -67,7 +67,9 @@ fn version_of(command: &storage::Command) -> u32 {
             Command::PoolsChecked(_)
             | Command::SkipNodeByForce(_)
             | Command::SettingsKept(_)
-            | Command::ReleaseNode(_),
+            | Command::ReleaseNode(_)
+            | Command::EndWait(_)
+            | Command::SetWorkloads(_),
         ) => 5,
         _ => LOWEST_VERSION,
     }

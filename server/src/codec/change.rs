@@ -149,6 +149,7 @@ impl Decision<'_> {
             space: request.space.clone(),
             address: match refusal {
                 Refusal::AddressTaken { address, .. }
+                | Refusal::ReservedInUse { address, .. }
                 | Refusal::AddressDisputed(address)
                 | Refusal::AddressIsGateway(address)
                 | Refusal::AddressOutsidePools { address, .. } => address.to_string(),

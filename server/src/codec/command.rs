@@ -24,6 +24,8 @@ use super::{access, declare, handover, identity, placement};
 
 /// Default cool-down of a pool in milliseconds.
 pub const DEFAULT_COOL_DOWN_MS: u64 = 30_000;
+/// Longest `CLUSTER/NAMESPACE/NAME`.
+const MAX_IDENTITY_BYTES: usize = 3 * quorate_proto::limits::MAX_NAME_BYTES + 2;
 
 /// A command of the log.
 pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
@@ -41,6 +43,8 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         },
         Message::ApplyPools(request) => Command::Declare(declare::declaration(request)?),
         Message::ReleaseAddress(request) => release_address(request)?,
+        Message::EndWait(request) => end_wait(request)?,
+        Message::SetWorkloads(request) => set_workloads(request)?,
         Message::SetHandover(request) => handover::set(request)?,
         Message::Import(request) => Command::Import(handover::import(request)?),
         Message::ConfirmImports(request) => Command::ConfirmImports(handover::confirm(request)?),
@@ -58,14 +62,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::CreateReservation(reservation) => {
             Command::CreateReservation(reservation_spec(reservation)?)
         }
-        Message::DeleteReservation(key) => {
-            let first = parse::address("first", &key.first)?;
-            Command::DeleteReservation {
-                space: parse::space("space", &key.space)?,
-                first,
-                last: parse::optional_address("last", &key.last)?.unwrap_or(first),
-            }
-        }
+        Message::DeleteReservation(key) => delete_reservation(key)?,
         Message::RetireNode(retire) => retire_node(retire)?,
         Message::ReleaseNode(release) => Command::ReleaseNode {
             node: parse::node("node", &release.node)?,
@@ -174,6 +171,7 @@ pub fn allocate(request: &v1::AllocateRequest) -> Result<Allocate, Malformed> {
             MAX_LIST,
             |field, text| parse::address(field, text),
         )?,
+        among: parse::each("among", &request.among, MAX_LIST, among)?,
     })
 }
 
@@ -259,6 +257,47 @@ fn release_address(request: &v1::ReleaseAddressRequest) -> Result<Command, Malfo
         attachment: parse::attachment("attachment", &request.attachment)?,
         if_revision: *required("if_revision", &parse::revision(&request.if_revision))?,
     })
+}
+
+fn delete_reservation(key: &storage::ReservationKey) -> Result<Command, Malformed> {
+    let first = parse::address("first", &key.first)?;
+    Ok(Command::DeleteReservation {
+        space: parse::space("space", &key.space)?,
+        first,
+        last: parse::optional_address("last", &key.last)?.unwrap_or(first),
+    })
+}
+
+fn end_wait(request: &v1::ReleaseAddressRequest) -> Result<Command, Malformed> {
+    Ok(Command::EndWait {
+        place: AddressKey {
+            space: parse::space("space", &request.space)?,
+            address: parse::address("address", &request.address)?,
+        },
+        identity: parse::printable("waits_for", &request.waits_for, MAX_IDENTITY_BYTES)?,
+    })
+}
+
+fn set_workloads(request: &v1::SetWorkloadsRequest) -> Result<Command, Malformed> {
+    let cluster = parse::name("cluster", &request.cluster)?;
+    let whole = |field: &dyn Display, name: &String| {
+        Ok(format!("{cluster}/{}", parse::printable(field, name, MAX_IDENTITY_BYTES)?))
+    };
+    Ok(Command::SetWorkloads {
+        existing: parse::each("existing", &request.existing, MAX_LIST, whole)?,
+        deleted: parse::each("deleted", &request.deleted, MAX_LIST, whole)?,
+        deleted_at: parse::revision(&request.deleted_at).unwrap_or_default(),
+    })
+}
+
+fn among(field: &dyn Display, part: &v1::Among) -> Result<(IpAddr, IpAddr), Malformed> {
+    let first = parse::address(format_args!("{field}.first"), &part.first)?;
+    let last = parse::address(format_args!("{field}.last"), &part.last)?;
+    if first.is_ipv4() != last.is_ipv4() || first > last {
+        let problem = format!("must be {first} or a higher address of the same family");
+        return Err(Malformed::new(format_args!("{field}.last"), &part.last, problem));
+    }
+    Ok((first, last))
 }
 
 fn abort(request: &v1::AbortRequest) -> Result<Release, Malformed> {

@@ -1,6 +1,6 @@
 //! Checks identities: that of a pod's configuration, and that of a reservation.
 
-use quorate_proto::identity::is_pod_name;
+use quorate_proto::identity::{is_pattern, is_pod_name};
 
 use super::{Malformed, parse};
 
@@ -24,7 +24,7 @@ pub fn of_pod(identity: &str) -> Result<String, Malformed> {
 /// Only new requests are checked. Earlier releases accepted other identities, which stay valid in logs and states.
 pub fn check(identity: &str) -> Result<(), Malformed> {
     let bad = |problem: &str| Err(Malformed::new("reservation.identity", identity, problem));
-    if identity.is_empty() {
+    if identity.is_empty() || identity == "*" {
         return Ok(());
     }
     let (namespace, name) = match identity.split('/').collect::<Vec<_>>()[..] {
@@ -32,10 +32,14 @@ pub fn check(identity: &str) -> Result<(), Malformed> {
         [cluster, namespace, name] if !cluster.is_empty() => (namespace, name),
         _ => return bad("must be NAMESPACE/NAME or CLUSTER/NAMESPACE/NAME, such as shop/db-0"),
     };
-    if identity.contains(['*', '?', '[']) {
+    // All pods of a namespace.
+    let name = if is_pattern(identity) { "any" } else { name };
+    if [namespace, name].iter().any(|part| part.contains(['*', '?', '[']))
+        || identity.starts_with("*/")
+    {
         return bad(
-            "looks like a pattern, but a reservation is for a single pod. Use its full name, such as shop/db-0, or for a \
-             virtual machine the name of its launcher pod without the random end, such as dev/virt-launcher-web",
+            "is a pattern, but only a whole name can be *, as in shop/*. For a single pod, use its full name, such as \
+             shop/db-0, or the name of a launcher pod without the random end, such as dev/virt-launcher-web",
         );
     }
     if namespace.chars().chain(name.chars()).any(|c| c.is_ascii_uppercase()) {
@@ -70,6 +74,9 @@ mod tests {
             "kube-system/a.b-1.c",
             "0/0",
             "East/shop/db-0",
+            "*",
+            "shop/*",
+            "east/shop/*",
             &format!("{label}/{long}"),
         ] {
             assert_eq!(check(good), Ok(()), "{good}");
@@ -77,6 +84,8 @@ mod tests {
         for (bad, rule) in [
             ("vms/virt-launcher-vm3-*", "pattern"),
             ("vms/vm[0-9]", "pattern"),
+            ("*/db-0", "pattern"),
+            ("*/shop/*", "pattern"),
             ("Shop/DB-0", "capital"),
             ("db-0", "NAMESPACE/NAME"),
             ("/db-0", "not a valid"),

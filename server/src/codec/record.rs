@@ -82,6 +82,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
         Record::Enrolment(one) => access::enrolment_message(one).encode_to_vec(),
         Record::Revocation(one) => access::revocation_message("", one).encode_to_vec(),
         Record::Registration(one) => access::registration_message("", one).encode_to_vec(),
+        Record::Workload(used) => view::revision(*used).encode_to_vec(),
         Record::Labels(labels) | Record::CopiedLabels(labels) => {
             v1::NodeLabels { labels: placement::label_messages(labels), ..Default::default() }
                 .encode_to_vec()
@@ -146,6 +147,9 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
         }
         Key::Registration(_) => {
             Record::Registration(access::registration(Message::decode(bytes)?).into())
+        }
+        Key::Workload(_) => {
+            Record::Workload(parse::revision(&Some(Message::decode(bytes)?)).unwrap_or_default())
         }
         Key::Labels(_) => Record::Labels(decode_labels(bytes)?),
         Key::CopiedLabels(_) => Record::CopiedLabels(decode_labels(bytes)?),

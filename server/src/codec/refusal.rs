@@ -29,9 +29,9 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         | Refusal::NodeInUse(_)
         | Refusal::NotInThatRecovery
         | Refusal::HandoverChanged(_) => (Code::Aborted, Reason::RevisionMismatch),
-        Refusal::AddressTaken { .. } | Refusal::AddressDisputed(_) => {
-            (Code::AlreadyExists, Reason::AddressTaken)
-        }
+        Refusal::AddressTaken { .. }
+        | Refusal::ReservedInUse { .. }
+        | Refusal::AddressDisputed(_) => (Code::AlreadyExists, Reason::AddressTaken),
         Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
         Refusal::AddressOutsidePools { .. } => (Code::OutOfRange, Reason::AddressOutsidePools),
         Refusal::Fenced { .. } => (Code::FailedPrecondition, Reason::Fenced),
@@ -104,13 +104,14 @@ pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
             vec![("field", (*field).to_owned()), ("value", value.clone())]
         }
         Refusal::AddressTaken { address, holder } | Refusal::GatewayInUse { address, holder } => {
-            vec![("address", address.to_string()), ("holder", holder.clone())]
+            taken(address, holder, None)
         }
-        Refusal::AddressDisputed(address) => vec![
-            ("address", address.to_string()),
-            ("holder", "another pod".to_owned()),
-            ("remedy", "delete this pod, so that it gets a new address".to_owned()),
-        ],
+        Refusal::ReservedInUse { address, holder } => {
+            taken(address, holder, Some("the pod waits until its reserved address is released"))
+        }
+        Refusal::AddressDisputed(address) => {
+            taken(address, "another pod", Some("delete this pod, so that it gets a new address"))
+        }
         Refusal::AddressIsGateway(address) => vec![("address", address.to_string())],
         Refusal::AddressOutsidePools { address, ranges } => {
             vec![("address", address.to_string()), ("ranges", ranges.clone())]
@@ -169,4 +170,14 @@ fn of_cause(cause: &str, remedy: &str) -> [(&'static str, String); 2] {
 
 fn of_pool(pool: &PoolKey) -> Vec<(&'static str, String)> {
     vec![("space", pool.space.clone()), ("pool", pool.name.clone())]
+}
+
+/// The metadata about an address that the pod cannot have.
+fn taken(
+    address: &std::net::IpAddr,
+    holder: &str,
+    remedy: Option<&str>,
+) -> Vec<(&'static str, String)> {
+    let facts = [("address", address.to_string()), ("holder", holder.to_owned())];
+    facts.into_iter().chain(remedy.map(|it| ("remedy", it.to_owned()))).collect()
 }

@@ -2,11 +2,12 @@
 
 use std::net::IpAddr;
 
+use quorate_proto::identity::{describe_workload, workload_of};
 use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec, Retirements};
 use quorate_state::outcome::{AddressSource, Event, EventKind};
 use quorate_state::record::{
-    Allocation, Assigned, Basis, Cooling, Origin, Point, Pool, Reservation,
+    Allocation, Assigned, Basis, Cooling, Origin, Point, Pool, Rank, Reservation,
 };
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Kept, Netns, NodeKey, Order, Pod, Revision, Route,
@@ -134,6 +135,10 @@ pub fn rest(cooling: &Cooling, now: ClusterTime) -> v1::Rest {
         released_by: Some(attachment(&cooling.attachment)),
         rested_ms: ms(cooling.released, now),
         left_ms: ms(now, cooling.until),
+        workload: workload_of(cooling.waiter.stored())
+            .filter(|_| cooling.rank == Rank::Workload)
+            .map(describe_workload)
+            .unwrap_or_default(),
     }
 }
 

@@ -107,6 +107,7 @@ pub(super) fn record(key: &Key) -> Vec<u8> {
         Key::Vacated(first) => out.byte(13).address(&first.space, first.address),
         Key::FormerPool(pool) => out.byte(14).pool(pool),
         Key::CopiedLabels(node) => out.byte(15).node(node),
+        Key::Workload(name) => out.byte(16).text(name),
     };
     out.0
 }
@@ -139,6 +140,7 @@ pub fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
             13 => Key::Vacated(input.address()?),
             14 => Key::FormerPool(input.pool()?),
             15 => Key::CopiedLabels(input.node()?),
+            16 => Key::Workload(input.text()?),
             _ => return None,
         })
     };

@@ -59,6 +59,7 @@ fn key() -> impl Strategy<Value = Key> {
         text().prop_map(Key::Registration),
         attachment().prop_map(|a| Key::Labels(a.node)),
         attachment().prop_map(|a| Key::CopiedLabels(a.node)),
+        attachment().prop_map(|a| Key::Workload(a.network)),
     ]
 }
 

@@ -235,7 +235,7 @@ impl Call {
             self.check_with_ledger(earlier, &session.boot_id, &allocation)?;
         }
         summary.addresses = allocation.addresses.iter().map(|held| held.cidr.clone()).collect();
-        if fresh && let Err(failure) = self.check_unused(session, &allocation).await {
+        if fresh && let Err(failure) = self.check_new(session, &allocation).await {
             drop(begun);
             self.undo(session, &[], None).await;
             return Err(failure);

@@ -365,6 +365,7 @@ impl Site {
             return;
         };
         let request = v1::ReleaseAddressRequest {
+            waits_for: String::new(),
             space,
             address,
             attachment: owner.attachment,

@@ -12,6 +12,7 @@
 //! - `authority`: signs the certificates of the agents that enrol.
 //! - `deleted`: controllers that retire the nodes which Kubernetes has deleted.
 //! - `taints`: nodes that Kubernetes calls out of service, rightly or wrongly.
+//! - `workloads`: addresses that wait for a StatefulSet or a virtual machine.
 //! - `skipped`: a node that runs on while a recovery skips it; `careless`: an operator who makes mistakes.
 //! - `holdings`: the state of the replicas, for the judge.
 
@@ -60,6 +61,7 @@ pub(crate) mod successor;
 pub(crate) mod taints;
 pub(crate) mod takeover;
 pub(crate) mod upkeep;
+pub(crate) mod workloads;
 
 use rollback::ConsultAnswers;
 

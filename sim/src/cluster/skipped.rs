@@ -379,6 +379,7 @@ impl SkippedNode {
             // An earlier attempt has released it.
             let Some(found) = found.into_inner().allocation else { return Ok(()) };
             let request = v1::ReleaseAddressRequest {
+                waits_for: String::new(),
                 space: SILENT.into(),
                 address: address.map(|it| it.to_string()).unwrap_or_default(),
                 attachment: attachment.clone(),

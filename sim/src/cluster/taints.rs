@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -12,14 +11,13 @@ use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::controller_client::ControllerClient;
 use quorate_state::State;
 use quorate_state::types::NodeKey;
-use serde_json::json;
 use tonic::Status;
 
 use super::losses::retry;
 use super::operator::{GaveUp, NAME, timed};
+use super::workloads::Pod;
 use super::{Cluster, Crash, WAIT_FOR_AGENTS};
-use crate::event::{AfterTaint, Attachment, RunEvent};
-use crate::node::plugin::CniCall;
+use crate::event::{LostAddress, RunEvent};
 use crate::node::{Node, Role};
 use crate::runtime::world::{self, chance};
 use crate::wire::{CLUSTER, node_to_wire};
@@ -37,14 +35,6 @@ const HEARD: &str = "taints: a tainted node is heard";
 const SILENT: &str = "taints: the report of a tainted node undoes the release";
 /// What happens here. A campaign must have seen all of it.
 pub(crate) const STEPS: [&str; 4] = [OFF, WAITS, HEARD, SILENT];
-
-/// A running pod.
-struct Pod {
-    /// Its name without the part that each start changes.
-    workload: &'static str,
-    attachment: Attachment,
-    address: IpAddr,
-}
 
 struct Taints<'a> {
     cluster: &'a Cluster,
@@ -122,7 +112,7 @@ impl Taints<'_> {
         for pod in pods {
             let successor = start(other, pod.workload).await?;
             if successor.address != pod.address {
-                other.record(RunEvent::AfterTaint(AfterTaint::OtherAddress(
+                other.record(RunEvent::LostAddress(LostAddress::OtherAddress(
                     pod.workload.to_owned(),
                 )));
             }
@@ -142,7 +132,7 @@ impl Taints<'_> {
             world::pause(20, 50).await;
             if self.holds_any(node) == Some(false) {
                 return node
-                    .record(RunEvent::AfterTaint(AfterTaint::HeardNodeReleased(node.name())));
+                    .record(RunEvent::LostAddress(LostAddress::HeardNodeReleased(node.name())));
             }
         }
         self.tainted.take();
@@ -207,31 +197,6 @@ impl Taints<'_> {
 
 /// Starts a pod as a kubelet does: with one sandbox after the other, until an ADD succeeds.
 async fn start(node: &Node, workload: &'static str) -> Result<Pod, GaveUp> {
-    let uid = format!("{}-{}", node.name(), world::now());
-    let end = format!("{:05}", world::now() / 1_000_000 % 100_000);
-    let name =
-        if workload.ends_with('-') { format!("{workload}{end}") } else { workload.to_owned() };
-    let pod = v1::Pod { namespace: POOL.into(), name, uid, identity: None };
-    let attempt = async || {
-        let container = format!("{}-{}", pod.name, world::now());
-        let attachment = Attachment {
-            node: node.name(),
-            network: POOL.into(),
-            container: container.clone(),
-            ifname: "eth0".into(),
-        };
-        node.start_sandbox(&container, &pod);
-        let config = json!({"ipam": {"pools": [POOL]}});
-        let call = CniCall { config, pod: pod.clone(), ..CniCall::default() };
-        let Some(address) =
-            node.add(&attachment, call).await.ok().and_then(|mut it| it.pop_first())
-        else {
-            node.stop_sandbox(&container);
-            node.del(&attachment, false).await;
-            return None;
-        };
-        node.record(RunEvent::PodUses { pod: container, address: Some(address.to_string()) });
-        Some(Pod { workload, attachment, address })
-    };
+    let attempt = async || Pod::try_start(node, POOL, workload, None).await;
     retry("start a pod", attempt).await
 }

@@ -132,6 +132,7 @@ impl Cluster {
         let (node, victims) = (victim.node.clone(), vec![(victim, wire::revision(owner.revision))]);
         let call = self.begin(Action::Collect { node, victims });
         let request = v1::ReleaseAddressRequest {
+            waits_for: String::new(),
             space: gone.space,
             address: gone.address,
             attachment: owner.attachment,

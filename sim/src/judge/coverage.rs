@@ -7,7 +7,7 @@ use strum::VariantArray;
 
 use crate::cluster::{
     careless, deleted, disaster, enrolment, healing, losses, members, misleading, procedure, racks,
-    skipped, successor, taints, takeover, upkeep,
+    skipped, successor, taints, takeover, upkeep, workloads,
 };
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
@@ -156,6 +156,7 @@ impl Coverage {
             .chain(misleading::STEPS)
             .chain(healing::STEPS)
             .chain(taints::STEPS)
+            .chain(workloads::STEPS)
             .chain(procedure::STEPS)
             .filter(|name| !self.answers.contains_key(name));
         faults.chain(answers).map(str::to_owned).collect()

@@ -196,7 +196,7 @@ impl RunHistory {
             | RunEvent::CertificateEnded { .. }
             | RunEvent::ClusterOmitted
             | RunEvent::AfterLoss(_)
-            | RunEvent::AfterTaint(_)
+            | RunEvent::LostAddress(_)
             | RunEvent::RecoveryFinished
             | RunEvent::RetirementHeard
             | RunEvent::SuccessorReports

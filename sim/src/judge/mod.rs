@@ -10,7 +10,7 @@
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_neighbours` to `g18_replaced`, `cool_down`, `one_sandbox`, `probes`, `taints`, `liveness`: the checks.
+//! - `g01_neighbours` to `g18_replaced`, `cool_down`, `one_sandbox`, `probes`, `lost`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -42,11 +42,11 @@ mod g18_replaced;
 mod guests;
 mod history;
 mod liveness;
+mod lost;
 mod one_sandbox;
 mod outage;
 mod ownership;
 mod probes;
-mod taints;
 #[cfg(test)]
 mod tests;
 
@@ -135,7 +135,7 @@ impl Judge {
             g13_watchful::on_event,
             g14_guest::on_event,
             g18_replaced::on_event,
-            taints::on_event,
+            lost::on_event,
             liveness::on_event,
         ];
         self.more.extend(self.enrolments.observe(event));

@@ -121,10 +121,10 @@ pub fn revision(text: &str) -> Result<v1::Revision, ParseError> {
     }
 }
 
-/// `NAMESPACE/NAME` or `CLUSTER/NAMESPACE/NAME` of a pod, checked and kept.
+/// `NAMESPACE/NAME` or `CLUSTER/NAMESPACE/NAME` of a pod, or `*`, checked and kept.
 pub fn identity(text: &str) -> Result<String, ParseError> {
     let parts: Vec<&str> = text.split('/').collect();
-    if !(2..=3).contains(&parts.len()) || parts.contains(&"") {
+    if text != "*" && !(2..=3).contains(&parts.len()) || parts.contains(&"") {
         return Err(ParseError::Pair("[CLUSTER/]NAMESPACE/NAME"));
     }
     Ok(text.to_owned())

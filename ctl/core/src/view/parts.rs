@@ -126,12 +126,16 @@ pub struct Rest {
     pub rested_ms: u64,
     /// Time until the address is free.
     pub left_ms: u64,
+    /// Set if it waits for as long as this StatefulSet or VirtualMachine exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload: Option<String>,
 }
 
 impl From<v1::Rest> for Rest {
     fn from(rest: v1::Rest) -> Rest {
-        let v1::Rest { released_by, rested_ms, left_ms } = rest;
-        Rest { released_by: released_by.unwrap_or_default().into(), rested_ms, left_ms }
+        let v1::Rest { released_by, rested_ms, left_ms, workload } = rest;
+        let workload = Some(workload).filter(|it| !it.is_empty());
+        Rest { released_by: released_by.unwrap_or_default().into(), rested_ms, left_ms, workload }
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -30,11 +31,11 @@ pub(super) trait Facts {
 }
 
 /// It has no listing until one is complete, and none after any error: "unknown" must not pass for "deleted".
-pub(super) struct Mirror<T>(watch::Sender<Option<Listing<T>>>);
+pub(super) struct Mirror<T>(watch::Sender<Option<Listing<T>>>, AtomicU64);
 
 impl<T> Default for Mirror<T> {
     fn default() -> Self {
-        Mirror(watch::Sender::new(None))
+        Mirror(watch::Sender::new(None), AtomicU64::new(0))
     }
 }
 
@@ -42,15 +43,25 @@ impl<T> Default for Mirror<T> {
 #[derive(Clone)]
 pub(super) struct Failure {
     pub(super) why: String,
-    /// The API server does not understand the selector.
-    pub(super) is_bad_request: bool,
+    /// The status with which the API server has refused it.
+    code: Option<u16>,
 }
 
 impl Failure {
+    /// Whether the API server does not understand the selector.
+    pub(super) fn is_bad_request(&self) -> bool {
+        self.code == Some(400)
+    }
+
+    /// Whether Kubernetes does not have this kind of object.
+    pub(super) fn is_unknown_kind(&self) -> bool {
+        self.code == Some(404)
+    }
+
     /// The time until the next attempt. It does not grow: once the API server is back, the address of a deleted pod can go
     /// to another one within 5 s, and its DNS name must be gone by then.
     pub(super) fn pause(&self) -> Duration {
-        Duration::from_secs(if self.is_bad_request { 60 } else { 1 })
+        Duration::from_secs(if self.is_bad_request() { 60 } else { 1 })
     }
 }
 
@@ -71,19 +82,24 @@ fn explained(error: &watcher::Error) -> Failure {
     | WatchFailed(kube::Error::Api(status))
     | WatchError(status)) = error
     else {
-        return Failure { why: error.to_string(), is_bad_request: false };
+        return Failure { why: error.to_string(), code: None };
     };
     let why = match status.code {
         404 => "their CRD is missing: run `helm upgrade`".to_owned(),
         _ => status.message.clone(),
     };
-    Failure { why, is_bad_request: status.code == 400 }
+    Failure { why, code: Some(status.code) }
 }
 
 impl<T: Facts> Mirror<T> {
     /// The present listing. `plural` is for the error.
     pub(super) fn listing(&self, plural: &'static str) -> Result<Listing<T>, ControllerError> {
         self.0.borrow().clone().ok_or(ControllerError::Unlisted(plural))
+    }
+
+    /// Number of the present listing. What has vanished from it, the watch has seen deleted.
+    pub(super) fn serial(&self) -> u64 {
+        self.1.load(Ordering::Relaxed)
     }
 
     /// The facts of one object, if the present listing has it.
@@ -144,10 +160,7 @@ impl<T: Facts> Mirror<T> {
                 Ok(Some(Ok(event))) => event,
                 Ok(Some(Err(error))) => return explained(&error),
                 Ok(None) | Err(_) => {
-                    return Failure {
-                        why: format!("no answer within {LIMIT_S} s"),
-                        is_bad_request: false,
-                    };
+                    return Failure { why: format!("no answer within {LIMIT_S} s"), code: None };
                 }
             };
             match event {
@@ -156,6 +169,7 @@ impl<T: Facts> Mirror<T> {
                     partial.get_or_insert_default().insert(key_of(&object), facts(object).into());
                 }
                 Event::InitDone => {
+                    self.1.fetch_add(1, Ordering::Relaxed);
                     self.0.send_replace(partial.take());
                     on_listed();
                 }

@@ -1,7 +1,7 @@
 //! `quoratectl controller`: keeps Quorate in step with one Kubernetes cluster. No address depends on it.
 //!
 //! - `mirror`: what a watch knows of one kind of object; `nodes`: that of the Nodes.
-//! - `objects`, `labels`, `deleted`, `switched_off`, `names`: the tasks of every day. Each works in rounds.
+//! - `objects`, `labels`, `deleted`, `switched_off`, `workloads`, `names`: the tasks of every day. Each works in rounds.
 //! - `settings`, `node_list`, `healing`: the tasks for a loss of the disks; `shown` and `catch_up` serve the last two.
 //! - `stranded`: the part of `healing` that replaces the volume of a replica whose node is gone.
 //! - `health`: the result of the last rounds, over HTTP.
@@ -23,6 +23,7 @@ mod settings;
 mod shown;
 mod stranded;
 mod switched_off;
+mod workloads;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -106,6 +107,9 @@ pub struct ControllerArgs {
     /// Maximum number of nodes with addresses to retire in an hour
     #[arg(long, default_value_t = 6, value_parser = value_parser!(u64).range(1..=3600), value_name = "COUNT")]
     retire_per_hour: u64,
+    /// How long a StatefulSet or VirtualMachine must have been deleted before its addresses go to other pods
+    #[arg(long, default_value = "5m", value_parser = parse::duration, value_name = "DURATION")]
+    end_waits_after: Duration,
     #[command(flatten)]
     healing: healing::HealingArgs,
     /// Time between two rounds while nothing changes in Kubernetes, from 100ms to 1m
@@ -194,6 +198,7 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
         () = Box::pin(nodes::follow(controller)) => {}
         () = Box::pin(deleted::run(controller)) => {}
         () = Box::pin(switched_off::run(controller)) => {}
+        () = Box::pin(workloads::run(controller)) => {}
         () = Box::pin(labels::run(controller)), if labels => {}
         () = Box::pin(objects::run(controller)), if pools => {}
         () = Box::pin(names::run(controller)), if names => {}

@@ -118,7 +118,10 @@ impl Row for RestingEntry {
         Column::new("WAITS FOR", |row| Cell::Name(row.identity.clone().unwrap_or_default())),
         Column::new("IFNAME", |row| Cell::Name(row.rest.released_by.ifname.clone())),
         Column::new("COOLED", |row: &Self| Cell::Duration(row.rest.rested_ms)).in_csv_as("rested"),
-        Column::new("FREE IN", |row| Cell::Duration(row.rest.left_ms)),
+        Column::new("FREE IN", |row| match &row.rest.workload {
+            Some(workload) => Cell::Name(format!("after {workload}")),
+            None => Cell::Duration(row.rest.left_ms),
+        }),
         Column::wide("CLUSTER", |row| Cell::whole(&row.rest.released_by.node.cluster)),
         Column::wide("NODE", |row| Cell::whole(&row.rest.released_by.node.name)),
     ];

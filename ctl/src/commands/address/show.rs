@@ -233,7 +233,10 @@ impl View for AddressDetail {
                 let interface = format!("{identity}, interface {}", rest.released_by.ifname);
                 rows.push(("Waits for", escape(&interface).into()));
             }
-            rows.push(("Free in", roughly(rest.left_ms).into()));
+            rows.push(match &rest.workload {
+                Some(workload) => ("Waits until", escape(&format!("{workload} is deleted")).into()),
+                None => ("Free in", roughly(rest.left_ms).into()),
+            });
         }
         let history = List::inside(style).column_if("REVISION", false).column_if("WHAT", false);
         format!("{}\n\n{}", fields(style, rows), history.into_table(&self.history))

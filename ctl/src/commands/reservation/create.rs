@@ -11,7 +11,7 @@ use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
 use quorate_netconf::addresses::Span;
-use quorate_proto::identity::{Identity, Origin};
+use quorate_proto::identity::{Identity, Origin, is_pattern};
 use quorate_proto::v1;
 
 use super::view::{Reservation, range_text};
@@ -38,7 +38,8 @@ pub(crate) struct Create {
     #[arg(long, default_value = "default")]
     space: String,
     /// The pod or identity that may have the address, such as dev/virt-launcher-web for the virtual machine
-    /// web. Without CLUSTER it fits that name in every Kubernetes cluster
+    /// web. Without CLUSTER it fits that name in every Kubernetes cluster. With * as the name, or alone, it is for
+    /// any pod that names the address
     #[arg(long, value_parser = parse::identity, value_name = "[CLUSTER/]NAMESPACE/NAME")]
     identity: Option<String>,
     /// Reason for the reservation, for other operators
@@ -121,6 +122,9 @@ async fn warn_about_identity(session: &Session, identity: &str) -> Result<()> {
     let cluster = identity.rsplitn(3, '/').nth(2);
     let name = identity.rsplit('/').next().unwrap_or_default();
     warn_about_vm_name(name);
+    if is_pattern(identity) && cluster.is_none() {
+        return Ok(());
+    }
     warn_about_clusters(session, identity, cluster).await
 }
 

@@ -73,6 +73,21 @@ fn address_taken_needs_a_possible_owner() {
 }
 
 #[test]
+fn only_a_pod_with_a_reservation_waits_without_asking() {
+    let (first, identity) = ("10.0.0.1".to_owned(), "default/db".to_owned());
+    let waits = |pod| {
+        let reserve =
+            Call::Reserve { last: first.clone(), first: first.clone(), identity: identity.clone() };
+        History::new()
+            .unknown(1, reserve)
+            .fail((3, 4), ask(1, &[], pod), "ADDRESS_TAKEN")
+            .guarantees(check)
+    };
+    assert!(waits("db").is_empty());
+    assert_eq!(waits("web"), ["requested"]);
+}
+
+#[test]
 fn address_outside_pools_needs_an_address_outside() {
     let specific = |address| ask(1, &[address], "");
     assert!(refused(specific("10.0.0.9"), "ADDRESS_OUTSIDE_POOLS").guarantees(check).is_empty());

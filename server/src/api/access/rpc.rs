@@ -92,6 +92,8 @@ impl Rpc {
             | Rpc::PublishNodeList
             | Rpc::RetireDeletedNode
             | Rpc::AskAboutNodes
+            | Rpc::ListWorkloads
+            | Rpc::SetWorkloads
             | Rpc::ReleaseNode
             | Rpc::ReleaseSubnets => &[Admin, Controller],
             // Only the controller that heals.

@@ -7,7 +7,9 @@ use tonic::Status;
 
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
+use crate::api::status::NEEDS_VERSION_5;
 use crate::api::{history, ipam, status};
+use crate::codec::Malformed;
 use crate::codec::addresses::{describe, filter, line, order};
 use crate::codec::{pages, parse};
 use crate::runtime::Runtime;
@@ -62,11 +64,19 @@ impl Handler for v1::GetAddressRequest {
 
 impl Handler for v1::ReleaseAddressRequest {
     fn route(&self) -> Route {
-        Route::change(|call| call.address(&self.space, &self.address).owner(&self.attachment))
+        Route::change(|call| {
+            let call = call.address(&self.space, &self.address).owner(&self.attachment);
+            call.field("waits-for", &self.waits_for)
+        })
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let (header, done) = edge.write(Command::ReleaseAddress(self), call).await?;
+        let command = match self.waits_for.as_str() {
+            "" => Command::ReleaseAddress(self),
+            _ if edge.replica.machine.read(|it| it.has_version_5()) => Command::EndWait(self),
+            name => return Err(Malformed::new("waits_for", name, NEEDS_VERSION_5).into()),
+        };
+        let (header, done) = edge.write(command, call).await?;
         Ok(v1::ReleaseAddressResponse { header, released: ipam::released(done)? })
     }
 }

@@ -16,3 +16,4 @@ mod recovery;
 mod reservations;
 mod running_pods;
 pub(super) mod shared_certificate;
+mod workloads;

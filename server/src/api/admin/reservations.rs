@@ -1,5 +1,6 @@
 //! Reservations.
 
+use quorate_proto::identity::is_pattern;
 use quorate_proto::storage::v1::ReservationKey;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
@@ -8,6 +9,7 @@ use quorate_state::Done;
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
+use crate::api::status::NEEDS_VERSION_5;
 use crate::codec::describe::Description;
 use crate::codec::{Malformed, command, identity, pages, view};
 use crate::runtime::Runtime;
@@ -67,7 +69,12 @@ pub(super) fn check_identity<RT: Runtime>(
     edge: &Edge<RT>,
     reservation: &v1::Reservation,
 ) -> Result<(), Malformed> {
-    let Err(refused) = identity::check(&reservation.identity) else { return Ok(()) };
+    let name = &reservation.identity;
+    let is_too_early = is_pattern(name) && !edge.replica.machine.read(|it| it.has_version_5());
+    let too_early = || Malformed::new("reservation.identity", name, NEEDS_VERSION_5);
+    let Some(refused) = identity::check(name).err().or(is_too_early.then(too_early)) else {
+        return Ok(());
+    };
     let spec = command::reservation_spec(reservation)?;
     let exists = edge.replica.machine.read(|state| state.has_reservation(&spec));
     if exists { Ok(()) } else { Err(refused) }

@@ -59,6 +59,7 @@ pub(crate) fn of_write(write: &Write) -> u128 {
         Write::CopiedLabels(key, one) => {
             one.as_ref().map(|one| bytes.tag(15).node_key(key).labels(one))
         }
+        Write::Workload(key, at) => at.map(|at| bytes.tag(16).text(key).revision(at)),
         Write::Vacated(first, last) => {
             last.map(|last| bytes.tag(13).address_key(first).address(last))
         }

@@ -130,9 +130,8 @@ impl fmt::Display for Hold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Hold::Owned(owner) => owner.attachment.fmt(f),
-            Hold::Cooling(cooling) | Hold::Waiting { cooling, .. } => {
-                write!(f, "the cool-down after {}", cooling.attachment)
-            }
+            Hold::Cooling(cooling) => write!(f, "the cool-down after {}", cooling.attachment),
+            Hold::Waiting { identity, .. } => write!(f, "the wait for {identity}"),
             Hold::Reserved(reservation) | Hold::Conflict(reservation) => {
                 if let Some(responder) = &reservation.responder {
                     return write!(f, "device {}", responder.mac);

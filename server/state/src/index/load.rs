@@ -79,6 +79,7 @@ impl State {
             (Key::CopiedLabels(key), Record::CopiedLabels(one)) => {
                 Write::CopiedLabels(key, Some(one))
             }
+            (Key::Workload(key), Record::Workload(at)) => Write::Workload(key, Some(at)),
             (Key::Vacated(first), Record::Vacated(last)) => {
                 if Family::of(first.address) != Family::of(last) || first.address > last {
                     return Err(Corrupt::Contradiction(Box::new(Key::Vacated(first))));

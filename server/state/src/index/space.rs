@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use quorate_proto::identity::{is_pattern, workload_of};
 use quorate_proto::mac::Mac;
 
 use crate::index::allocations::ByAttachment;
@@ -265,7 +266,8 @@ impl FamilyIndex {
     /// Whether an operator has said that a pod may be the router with this number: by a reservation
     /// for that pod, or by a pool.
     pub(crate) fn may_be_router_pod(&self, number: u128) -> bool {
-        self.reservation_over(number).is_some_and(|kept| kept.spec.identity.is_some())
+        let identity = self.reservation_over(number).and_then(|it| it.spec.identity.as_deref());
+        identity.is_some_and(|it| !is_pattern(it))
             || self.routed_by_pods.keys().any(|(first, last)| (first..=last).contains(&&number))
     }
 
@@ -309,6 +311,16 @@ impl FamilyIndex {
         let from = self.by_pod.range((identity.to_owned(), String::new())..);
         let interfaces = from.take_while(move |((pod, _), _)| pod == identity);
         interfaces.flat_map(|(_, cooling)| cooling).map(|(_, number)| *number)
+    }
+
+    /// For each interface of a workload's pods: its cooling addresses, the last one released first.
+    pub(crate) fn cooling_for_workload<'a>(
+        &'a self,
+        workload: &'a str,
+    ) -> impl Iterator<Item = &'a BTreeSet<NewestFirst>> {
+        let from = self.by_pod.range((workload.to_owned(), String::new())..);
+        let alike = from.take_while(move |((pod, _), _)| pod.starts_with(workload));
+        alike.filter(move |((pod, _), _)| workload_of(pod) == Some(workload)).map(|(_, all)| all)
     }
 
     /// All owners of an address, in the order of their attachments.

@@ -37,6 +37,7 @@ pub struct State {
     pub(crate) with_retired: BTreeSet<(Option<Revision>, NodeKey)>,
     pub(crate) labels: BTreeMap<NodeKey, Arc<Labels>>,
     pub(crate) copied_labels: BTreeMap<NodeKey, Arc<Labels>>,
+    pub(crate) workloads: BTreeMap<String, Revision>,
     pub(crate) access: AccessRecords,
     pub(crate) spaces: BTreeMap<String, Space>,
     /// When cooling addresses become free.

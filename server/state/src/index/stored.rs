@@ -8,6 +8,7 @@ use crate::model::access::{Enrolment, Registration, Revocation};
 use crate::model::outcome::Event;
 use crate::model::placement::Labels;
 use crate::model::record::{Cluster, Cooling, Fence, Handover, Key, Node, Pool, Reservation};
+use crate::model::types::Revision;
 use crate::model::types::{AddressKey, AttachmentKey, NodeKey, PoolKey};
 
 /// What a command changed.
@@ -51,6 +52,8 @@ pub enum Record {
     Labels(Arc<Labels>),
     /// Content of [`Key::CopiedLabels`].
     CopiedLabels(Arc<Labels>),
+    /// Content of [`Key::Workload`].
+    Workload(Revision),
     /// Content of [`Key::Vacated`].
     Vacated(IpAddr),
     /// Content of [`Key::FormerPool`].
@@ -73,6 +76,7 @@ pub(crate) enum Write {
     Registration(String, Option<Arc<Registration>>),
     Labels(NodeKey, Option<Arc<Labels>>),
     CopiedLabels(NodeKey, Option<Arc<Labels>>),
+    Workload(String, Option<Revision>),
     Vacated(AddressKey, Option<IpAddr>),
     FormerPool(PoolKey, Option<Arc<Pool>>),
 }
@@ -97,6 +101,7 @@ impl Write {
             Write::CopiedLabels(key, new) => {
                 (Key::CopiedLabels(key), new.map(Record::CopiedLabels))
             }
+            Write::Workload(key, new) => (Key::Workload(key), new.map(Record::Workload)),
             Write::Vacated(key, new) => (Key::Vacated(key), new.map(Record::Vacated)),
             Write::FormerPool(key, new) => (Key::FormerPool(key), new.map(Record::FormerPool)),
         }

@@ -84,6 +84,7 @@ impl State {
             Write::CopiedLabels(key, new) => {
                 replace(&mut self.copied_labels, key, new, Write::CopiedLabels)
             }
+            Write::Workload(key, new) => replace(&mut self.workloads, key, new, Write::Workload),
             Write::Vacated(key, new) => replace(&mut self.vacated, key, new, Write::Vacated),
             Write::FormerPool(key, new) => {
                 replace(&mut self.former_pools, key, new, Write::FormerPool)

@@ -246,6 +246,14 @@ pub enum Refusal {
         /// Its owner, or the reservation.
         holder: String,
     },
+    /// The addresses that are reserved for the pod have other owners.
+    #[error("{address} is reserved for this pod, but is held by {holder}: the pod waits for it")]
+    ReservedInUse {
+        /// One of the addresses.
+        address: IpAddr,
+        /// Its owner.
+        holder: String,
+    },
     /// A repeated ADD would get an address that an unrelated pod has too.
     #[error(
         "another pod has {0} too: delete this pod, so that it gets a new address. `quoratectl address show {0}` names both"

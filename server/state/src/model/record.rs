@@ -51,6 +51,9 @@ pub enum Key {
     FormerPool(PoolKey),
     /// Those labels of a node that a controller has copied. An operator has set the others.
     CopiedLabels(NodeKey),
+    /// A StatefulSet or VirtualMachine that the controller has seen, as [`workload_of`](quorate_proto::identity::workload_of) names
+    /// it. Its content is the revision at which it was recorded, or one of its pods last got addresses.
+    Workload(String),
 }
 
 /// Facts about the whole cluster.
@@ -382,7 +385,8 @@ impl Waiter {
     }
 }
 
-/// A full pool gives away the cooling addresses of a lower rank first.
+/// How likely it is that a pod returns for a cooling address. A full pool gives away only those of the lowest rank. Below cluster
+/// version 5, it goes on with the next rank.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     /// No pod is known to need it. It waits for no pod, or for a numbered name that has never returned, as that
@@ -393,11 +397,18 @@ pub enum Rank {
     Returned = 1,
     /// It waits for a virtual machine or a configured identity.
     Named = 2,
+    /// It waits for the pod of a [workload](Key::Workload), for as long as that exists.
+    Workload = 3,
 }
 
 impl Rank {
     /// All ranks, the lowest first.
-    pub const ALL: [Rank; 3] = [Rank::Unproven, Rank::Returned, Rank::Named];
+    pub const ALL: [Rank; 4] = [Rank::Unproven, Rank::Returned, Rank::Named, Rank::Workload];
+
+    /// How long an address of this rank cools down, if others do so for that many milliseconds.
+    pub(crate) fn lasts_ms(self, usual_ms: u64) -> u64 {
+        if self == Rank::Workload && usual_ms > 0 { u64::MAX } else { usual_ms }
+    }
 }
 
 /// A reservation.

@@ -97,7 +97,8 @@ impl State {
                 .chain(labels)
                 .chain(vacated)
                 .chain(former)
-                .chain(copied),
+                .chain(copied)
+                .chain(copies(&self.workloads, Key::Workload, Record::Workload)),
         )
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::index::digest;
 use crate::index::state::State;
 use crate::index::stored::{Record, Write};
-use crate::model::record::{Cluster, Key, Node};
+use crate::model::record::{Cluster, Key, Node, Rank};
 use crate::model::types::{AddressKey, ClusterTime, Revision, Stamp};
 
 /// Settings count as changed once in this time, so that the cluster clock in the newest backup is never far behind.
@@ -32,7 +32,7 @@ impl Settings {
         self.records.iter().filter_map(waits_since).count()
     }
 
-    /// Leaves out the addresses that have waited longest, so that at most this many remain.
+    /// Leaves out the addresses that have waited longest, those of workloads last, so that at most this many remain.
     pub fn limit_waiting(&mut self, most: usize) {
         let too_many = self.waiting().saturating_sub(most);
         if too_many > 0 {
@@ -97,6 +97,7 @@ impl State {
         records.extend(copies(&self.access.registrations, Write::Registration));
         records.extend(copies(&self.labels, Write::Labels));
         records.extend(copies(&self.copied_labels, Write::CopiedLabels));
+        records.extend(copies(&self.workloads, Write::Workload));
         records.extend(copies(&self.former_pools, Write::FormerPool));
         Settings { cluster: self.cluster.clone(), records }
     }
@@ -112,9 +113,12 @@ impl State {
     }
 }
 
-fn waits_since(record: &Write) -> Option<ClusterTime> {
+/// Whether an address waits for a workload, and since when.
+fn waits_since(record: &Write) -> Option<(bool, ClusterTime)> {
     match record {
-        Write::Cooling(_, Some(cooling)) => Some(cooling.released),
+        Write::Cooling(_, Some(cooling)) => {
+            Some((cooling.rank == Rank::Workload, cooling.released))
+        }
         _ => None,
     }
 }

@@ -10,9 +10,9 @@ use quorate_proto::space::DEFAULT_SPACE;
 
 use crate::index::state::State;
 use crate::model::command::{Allocate, ReservationSpec};
-use crate::model::number::number;
+use crate::model::number::{Family, Span, number};
 use crate::model::range::{Bounds, usable_span};
-use crate::model::record::Pool;
+use crate::model::record::{Pool, Rank};
 use crate::model::types::{NodeKey, PoolKey};
 use crate::rules::allocate::choice::Choice;
 use crate::rules::allocate::fit::resolve;
@@ -26,6 +26,10 @@ const LOOKED_AT: usize = 1_000;
 pub enum Shortage {
     /// Released addresses are cooling down: a retry gets one of them.
     CoolingDown,
+    /// All addresses of the pod's set are taken. The text has the first of them.
+    Set(String),
+    /// At least as many addresses wait for pods as are in use. This is one of them, with its space.
+    Waiting(String, IpAddr),
     /// The pool is disabled, and no other one can serve the request.
     Disabled(PoolKey),
     /// The pod needs an address of the network that this pool had before it moved.
@@ -87,6 +91,8 @@ impl Shortage {
     pub fn remedy(&self) -> &'static str {
         match self {
             Shortage::CoolingDown => "wait: released addresses become free within 5 s",
+            Shortage::Set(_) => "its set is full: add an address to among, or set maxSurge: 0",
+            Shortage::Waiting(..) => "addresses wait for pods: `quoratectl address list --cooling`",
             Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
             Shortage::Moved(_) => "the pool has moved: ask for an address of its new network",
             Shortage::Handover { .. } => "the range is in a handover: see `quoratectl doctor`",
@@ -127,6 +133,11 @@ impl Shortage {
             | Shortage::Moved(_)
             | Shortage::NetworkBesidePool
             | Shortage::Range => return None,
+            Shortage::Set(set) => format!("The set is {set}, within the ranges of the network"),
+            Shortage::Waiting(space, address) => format!(
+                "If a pod will not return, release its address, as with `quoratectl address release {address}{}`",
+                option_of_space(space)
+            ),
             Shortage::Disabled(pool) => format!(
                 "If you are draining {pool}, add another pool to the network's configuration instead"
             ),
@@ -181,6 +192,18 @@ impl Shortage {
     }
 }
 
+/// The beginning of the request's set, if that narrows one of the choices.
+fn describe_set(request: &Allocate, choices: &[Choice]) -> Option<String> {
+    const NAMED: usize = 4;
+    let narrows = |first: IpAddr| choices.iter().any(|it| it.span.family == Family::of(first));
+    let mut parts =
+        request.among.iter().filter(|(first, _)| narrows(*first)).map(|(first, last)| {
+            if first == last { first.to_string() } else { format!("{first}-{last}") }
+        });
+    let named = Vec::from_iter(parts.by_ref().take(NAMED)).join(", ");
+    (!named.is_empty()).then(|| named + if parts.next().is_some() { ", ..." } else { "" })
+}
+
 /// The option that a command needs for a pool outside the default space.
 fn option_of_space(space: &str) -> String {
     if space == DEFAULT_SPACE { String::new() } else { format!(" --space {space}") }
@@ -217,6 +240,9 @@ impl State {
         if choices.iter().any(|choice| search.has_cooling(choice, LOOKED_AT)) {
             return Some(Shortage::CoolingDown);
         }
+        if let Some(set) = describe_set(request, choices).filter(|_| self.has_version_5()) {
+            return Some(Shortage::Set(set));
+        }
         let closing = choices.iter().find_map(|Choice { pool, span, .. }| {
             self.family_index(&pool.space, span.family)?.handovers.closing(span.first, span.last)
         });
@@ -242,6 +268,7 @@ impl State {
         });
         let parent = || Some(self.parent_of_choice(choices.last()?)?.spec.key.clone());
         let kept = closed.map(Shortage::Closed).or_else(|| self.reserved(&search, choices));
+        let kept = kept.or_else(|| choices.iter().find_map(|choice| self.waiting(choice)));
         if kept.is_some() {
             return kept;
         }
@@ -257,6 +284,16 @@ impl State {
             Some((node, None, held)) => Shortage::Node { node, held, otherwise: Box::new(full) },
             None => full,
         })
+    }
+
+    fn waiting(&self, choice: &Choice) -> Option<Shortage> {
+        let Span { family, first, last } = choice.span;
+        let index = self.family_index(&choice.pool.space, family).filter(|_| first <= last)?;
+        let cooling = index.cooling.range(first..=last).take(LOOKED_AT);
+        let waiting = Vec::from_iter(cooling.filter(|(_, it)| it.rank > Rank::Unproven));
+        let (oldest, _) = waiting.iter().min_by_key(|(_, it)| (it.rank, it.released))?;
+        let are_many = waiting.len() as u64 >= index.owned_in(first, last).min(LOOKED_AT as u64);
+        are_many.then(|| Shortage::Waiting(choice.pool.space.clone(), family.address(**oldest)))
     }
 
     /// A pool that is widened over another one would take that pool's free addresses.
@@ -374,6 +411,8 @@ mod tests {
         };
         for other in [
             Shortage::CoolingDown,
+            Shortage::Set(String::new()),
+            Shortage::Waiting(String::new(), [10, 0, 0, 1].into()),
             reserved,
             node,
             Shortage::Machine { node: NodeKey::default(), machine_id: String::new(), held: 1 },

@@ -57,6 +57,10 @@ impl Apply<'_> {
             Command::ReleaseAddress { place, attachment, if_revision } => {
                 self.release_address(place, attachment, *if_revision)
             }
+            Command::EndWait { place, identity } => self.end_wait_of(place, identity),
+            Command::SetWorkloads { existing, deleted, deleted_at } => {
+                Ok(self.set_workloads(existing, deleted, *deleted_at))
+            }
             Command::SetHandover { spec, if_revision, end, checked_by } => {
                 self.set_handover(spec, *if_revision, *end, checked_by.as_ref())
             }

@@ -37,6 +37,7 @@ impl State {
     pub(crate) fn rank(&self, owner: &Allocation) -> Rank {
         let identity = self.identity(&owner.pod).filter(|_| !self.replays(Old::NoRanks));
         match identity.map(|identity| identity.origin) {
+            Some(_) if self.workload(owner).is_some() => Rank::Workload,
             Some(Origin::Numbered) if owner.has_returned => Rank::Returned,
             Some(Origin::Numbered) | None => Rank::Unproven,
             Some(_) => Rank::Named,
@@ -47,6 +48,12 @@ impl State {
     pub fn returning_identity(&self, attachment: &AttachmentKey, pod: &Pod) -> Option<String> {
         let identity = self.identity(pod)?;
         Some(format!("{}/{}/{}", attachment.node.cluster, pod.namespace, identity.name))
+    }
+
+    /// The same, unless it is a configured one, which any number of pods can have.
+    pub(crate) fn identity_of_one(&self, owner: &Allocation) -> Option<String> {
+        self.identity(&owner.pod).filter(|it| it.origin != Origin::Configured)?;
+        self.returning_identity(&owner.attachment, &owner.pod)
     }
 
     /// The other nodes whose addresses this request could get if they were released, each with the revision since which it has
@@ -92,6 +99,24 @@ impl State {
             }
         }
         names
+    }
+
+    /// Whether the identity of a reservation is a pattern that fits a pod.
+    pub(crate) fn fits_pattern(
+        &self,
+        pattern: &str,
+        attachment: &AttachmentKey,
+        pod: &Pod,
+    ) -> bool {
+        self.has_version_5()
+            && match Vec::from_iter(pattern.split('/'))[..] {
+                ["*"] => true,
+                [namespace, "*"] => namespace == pod.namespace,
+                [cluster, namespace, "*"] => {
+                    cluster == attachment.node.cluster && namespace == pod.namespace
+                }
+                _ => false,
+            }
     }
 
     /// The allocations of the launcher pods of this pod's virtual machine, for the same network and

@@ -2,6 +2,7 @@
 //!
 //! - `allocate`: ADD. Read this first.
 //! - `release`: DEL, fences, cool-downs and the retirement of nodes; `identity`: addresses that wait for a name.
+//! - `workloads`: how long they wait.
 //! - `pools`: pools, reservations and labels; `subnets`: a subnet for each node.
 //! - `guests`: the addresses of virtual machines.
 //! - `probes`: addresses for which another device answers; `vacated`: those that need no probe.
@@ -32,3 +33,4 @@ mod subnets;
 #[cfg(test)]
 mod tests;
 mod vacated;
+mod workloads;

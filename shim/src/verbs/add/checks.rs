@@ -53,12 +53,26 @@ impl Call {
         Ok(())
     }
 
+    /// Fails if a new address is outside the pod's set. The cluster ignores the set below version 5.
+    fn check_set(&self, allocation: &v1::Allocation) -> Result<(), Failure> {
+        let set = &self.addressing.among;
+        let mut own =
+            allocation.addresses.iter().filter_map(|it| it.cidr.split('/').next()?.parse().ok());
+        own.find(|it| !set.allows(*it)).map_or(Ok(()), |address| {
+            let text = format!("the cluster has assigned {address}, which is not among {set}");
+            let remedy = "among needs cluster version 5: run `quoratectl cluster upgrade`";
+            Err(failure::of_node("VERSION_UNSUPPORTED", &self.pools, remedy, &text))
+        })
+    }
+
     /// Fails if another pod of this node uses an address that the cluster has just assigned, as after a forced release.
-    pub(super) async fn check_unused(
+    /// Or if the pod must not have the address.
+    pub(super) async fn check_new(
         &self,
         session: &Session,
         allocation: &v1::Allocation,
     ) -> Result<(), Failure> {
+        self.check_set(allocation)?;
         let new = record_of(allocation);
         let given_up = self.deadline.min(Instant::now() + DEL_ENDS_WITHIN);
         while let Some((other, address)) = users::other_than(&session.dir, &new) {

@@ -10,3 +10,4 @@ mod site;
 mod stranded;
 mod subnets;
 mod switched_off;
+mod workloads;

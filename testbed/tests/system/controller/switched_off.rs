@@ -14,12 +14,12 @@ use crate::replication::recovery::Container;
 
 const RANGE: &str = "10.20.0.0/24";
 
-fn try_pod(worker: &Worker, pod: &str, container: &str) -> Result<String> {
+pub(super) fn try_pod(worker: &Worker, pod: &str, container: &str) -> Result<String> {
     let args = &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={pod};K8S_POD_UID={container}");
     Ok(worker.plugin.run(Call { args, ..Call::new("ADD", container) })?.addresses()?.remove(0))
 }
 
-async fn start_pod(worker: &Worker, pod: &str, container: &str) -> Result<String> {
+pub(super) async fn start_pod(worker: &Worker, pod: &str, container: &str) -> Result<String> {
     until("an address", PATIENCE, async || try_pod(worker, pod, container)).await
 }
 

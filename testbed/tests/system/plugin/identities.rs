@@ -53,7 +53,10 @@ async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<
         "address show 10.20.0.1",
         &format!("Waits for {identity}, interface eth0 Free in 29d"),
     )?;
-    add(&node, "b", "web;IP=10.20.0.1")?;
+    let refused = format!("{:#}", add(&node, "early", "web;IP=10.20.0.1").unwrap_err());
+    ensure!(refused.contains(&format!("held by the wait for {identity}")), "{refused}");
+    cluster.ctl_line("reservation create 10.20.0.1 --identity shop/web")?;
+    add(&node, "b", "web")?;
     shows(&cluster, "address show 10.20.0.1", "lost to shop/web shop/db-0")?;
     shows(&cluster, "address list --cooling", "no addresses in cool-down")?;
     assert_eq!(add(&node, "c", "db-1")?, "10.20.0.2");

@@ -190,7 +190,7 @@ impl Task<'_> {
                             pods += count;
                             None
                         }
-                        Err(failure) if failure.is_bad_request => {
+                        Err(failure) if failure.is_bad_request() => {
                             Some(Refusal::BadSelector(request.selector.clone()))
                         }
                         Err(failure) => {

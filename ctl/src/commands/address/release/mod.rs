@@ -2,6 +2,7 @@
 
 mod opinion;
 mod view;
+mod waiting;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -25,14 +26,17 @@ use view::{Holder, Released};
 
 /// Longest wait for an agent. It checks its node, and sends its status, once a minute each.
 const PATIENCE: Duration = Duration::from_secs(150);
+const NO_TERMINAL: &str = "there is no terminal to ask on: confirm the release with --owner and the holder's name, or with --yes";
 
-/// Release an address whose container is gone
+/// Release an address whose container is gone, or that waits for a pod
 ///
 /// Make sure that the container no longer runs: another pod will get the address. The command shows the holder and what
 /// the agent of its node knows, and asks for the holder's name. It releases all addresses of that interface.
 ///
 /// While that agent reports, it must have found that the container runtime no longer has the container. If it has not
 /// checked the container yet, the command waits for that, for up to 150 seconds.
+///
+/// If the address waits for a pod that has ended, the command ends that wait. The holder is then the identity of that pod.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl address release 10.20.0.7 --owner shop/db-0")]
 pub(crate) struct Release {
@@ -58,19 +62,19 @@ impl Verb for Release {
         let session = &connect(options).await?;
         let Release { address, space, owner, yes, force } = self;
         let is_confirmed = yes || owner.is_some();
-        let holders = holders(session, address, space).await?;
-        let holder = choose(&holders, address, owner.as_deref())?;
+        let found = look_up(session, address, space).await?;
+        let holders = Vec::from_iter(found.iter().cloned().flat_map(holders_of));
+        if holders.is_empty() {
+            return waiting::end(session, address, &found, (owner.as_deref(), is_confirmed)).await;
+        }
+        let holder = choose(&holders, owner.as_deref())?;
         let can_confirm = is_confirmed || confirm::require_terminal().is_ok();
         let patience = if can_confirm && !force { PATIENCE } else { Duration::ZERO };
         let opinion = ask_agent(session, address, holder, patience).await?;
         holder.details(&opinion).lines().for_each(print_note);
         match opinion.conclusion {
             Conclusion::MayRun if !force => return Err(ReleaseError::MayBeInUse.into()),
-            _ if !can_confirm => {
-                return Err(Error::Usage(
-                    "there is no terminal to ask on: confirm the release with --owner and the holder's name, or with --yes",
-                ));
-            }
+            _ if !can_confirm => return Err(Error::Usage(NO_TERMINAL)),
             Conclusion::Awaited if !force => return Err(ReleaseError::NotChecked.into()),
             _ => {}
         }
@@ -83,6 +87,7 @@ impl Verb for Release {
         }
         // With the revision that the operator has seen: an ADD since then shows that the container lives.
         let request = v1::ReleaseAddressRequest {
+            waits_for: String::new(),
             space: holder.space.clone(),
             address: address.to_string(),
             attachment: holder.allocation.attachment.clone(),
@@ -197,43 +202,54 @@ async fn knows_all_agents(session: &Session) -> bool {
     status.is_ok_and(|status| !status.recovering)
 }
 
-/// The holders of an address in one space, or in all.
-async fn holders(session: &Session, address: IpAddr, space: Option<String>) -> Result<Vec<Holder>> {
+/// An address in one space, or in all. Each answer comes with its space.
+async fn look_up(
+    session: &Session,
+    address: IpAddr,
+    space: Option<String>,
+) -> Result<Vec<(String, v1::GetAddressResponse)>> {
     let mut names = BTreeSet::from([space.as_deref().unwrap_or(DEFAULT_SPACE).to_owned()]);
     if space.is_none() {
         let pools = spaces::pools(session, "", session.budget()).await?;
         names.extend(spaces::with_pool_for(&pools, address.into()));
     }
-    let mut holders = Vec::new();
+    let mut found = Vec::new();
     for space in names {
-        holders.extend(holders_in(session, address, &space).await?);
+        let answer = look_up_in(session, address, &space).await?;
+        found.push((space, answer));
     }
-    Ok(holders)
+    Ok(found)
 }
 
 async fn holders_in(session: &Session, address: IpAddr, space: &str) -> Result<Vec<Holder>> {
+    Ok(holders_of((space.to_owned(), look_up_in(session, address, space).await?)))
+}
+
+fn holders_of((space, answer): (String, v1::GetAddressResponse)) -> Vec<Holder> {
+    let allocations = answer.allocation.into_iter().chain(answer.shared_with);
+    allocations.map(|allocation| Holder { space: space.clone(), allocation }).collect()
+}
+
+async fn look_up_in(
+    session: &Session,
+    address: IpAddr,
+    space: &str,
+) -> Result<v1::GetAddressResponse> {
     let request = v1::GetAddressRequest {
         space: space.to_owned(),
         address: address.to_string(),
         ..Default::default()
     };
     let answer = session.client.get_address(request, session.budget()).await;
-    let answer = answer.map_err(Error::call(format!("{address} was not released")))?;
-    let allocations = answer.allocation.into_iter().chain(answer.shared_with);
-    Ok(allocations.map(|allocation| Holder { space: space.to_owned(), allocation }).collect())
+    answer.map_err(Error::call(format!("{address} was not released")))
 }
 
-fn choose<'a>(
-    holders: &'a [Holder],
-    address: IpAddr,
-    owner: Option<&str>,
-) -> Result<&'a Holder, ReleaseError> {
+fn choose<'a>(holders: &'a [Holder], owner: Option<&str>) -> Result<&'a Holder, ReleaseError> {
     let all = || holders.iter().map(Holder::summary).collect::<Vec<_>>().join(" and ");
     let mut meant = holders.iter().filter(|holder| owner.is_none_or(|owner| holder.is(owner)));
     match (meant.next(), meant.next()) {
         (Some(holder), None) => Ok(holder),
         (Some(_), Some(_)) => Err(ReleaseError::Several(all())),
-        (None, _) if holders.is_empty() => Err(ReleaseError::NotInUse(address)),
         (None, _) => Err(ReleaseError::OtherOwner(all())),
     }
 }

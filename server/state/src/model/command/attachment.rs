@@ -40,6 +40,8 @@ pub struct Allocate {
     pub exclude: Vec<IpNet>,
     /// The network's name servers. It gets one only if it asks for that address, or has it reserved.
     pub name_servers: Vec<IpAddr>,
+    /// First and last addresses of a set. In the families of the set, it gets no others.
+    pub among: Vec<(IpAddr, IpAddr)>,
 }
 
 impl Allocate {

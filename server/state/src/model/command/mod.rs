@@ -60,6 +60,22 @@ pub enum Command {
         /// Refuse the command unless the allocation is still at this revision.
         if_revision: Revision,
     },
+    /// An operator ends the wait of a released address, so that other pods can get it.
+    EndWait {
+        /// The address.
+        place: AddressKey,
+        /// Refuse the command unless it waits for this `CLUSTER/NAMESPACE/NAME`.
+        identity: String,
+    },
+    /// A controller says which [workloads](crate::record::Key::Workload) exist.
+    SetWorkloads {
+        /// The addresses of their pods wait without an end.
+        existing: Vec<String>,
+        /// No address waits for these any longer.
+        deleted: Vec<String>,
+        /// One of those stays if its pod has got an address after this revision.
+        deleted_at: Revision,
+    },
     /// Begin, change or end a handover.
     SetHandover {
         /// Its complete definition.

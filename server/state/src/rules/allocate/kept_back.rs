@@ -13,16 +13,30 @@ use crate::index::pools::PoolEntry;
 use crate::index::space::{kept_out, name_servers, next_hops};
 use crate::index::state::State;
 use crate::model::command::Allocate;
-use crate::model::number::{Span, number};
+use crate::model::number::{Family, Span, number};
 use crate::model::record::Pool;
 use crate::rules::allocate::choice::Choice;
 
 impl State {
-    /// Adds these exclusions to a choice.
+    /// Adds these exclusions to a choice, and all that is outside the request's set.
     pub(super) fn keep_back(&self, choice: &mut Choice, request: &Allocate) {
         if !self.has_version_5() {
             return;
         }
+        self.exclude_from(choice, request);
+        let set =
+            request.among.iter().filter(|(first, _)| Family::of(*first) == choice.span.family);
+        let mut named = Intervals::default();
+        set.for_each(|(first, last)| named.insert(number(*first), number(*last)));
+        if !named.is_empty() {
+            let exclude = Arc::make_mut(&mut choice.exclude);
+            without(choice.span, named.iter())
+                .iter()
+                .for_each(|it| exclude.insert(it.first, it.last));
+        }
+    }
+
+    fn exclude_from(&self, choice: &mut Choice, request: &Allocate) {
         planted!(IgnoresExclusions if choice.inline.is_none() => return);
         let more = match choice.inline {
             Some(_) => self.excluded_by_pools(choice),

@@ -145,9 +145,7 @@ impl Apply<'_> {
             }
         };
         add_routers(&mut addresses, &request.routers);
-        if request.bridge_is_gateway {
-            add_bridges(&mut addresses);
-        }
+        add_bridges(&mut addresses, request);
         let mut allocation = Allocation {
             attachment: request.attachment.clone(),
             pod: request.pod.clone(),
@@ -169,6 +167,7 @@ impl Apply<'_> {
         self.store(&allocation);
         self.record_ranges(&attachment.network, &slots);
         self.note_first_add(&allocation);
+        self.note_start(&allocation);
         for assigned in &allocation.addresses {
             let address = assigned.address.addr();
             self.event(EventKind::Allocated, &assigned.pool, address, &allocation);
@@ -245,8 +244,9 @@ pub(crate) fn add_routers(addresses: &mut [Assigned], routers: &[IpAddr]) {
 }
 
 /// Records the address that a bridge takes in each network without a gateway.
-fn add_bridges(addresses: &mut [Assigned]) {
-    let bridged = addresses.iter().filter(|held| held.gateway.is_none());
+fn add_bridges(addresses: &mut [Assigned], request: &Allocate) {
+    let bridged =
+        addresses.iter().filter(|held| request.bridge_is_gateway && held.gateway.is_none());
     let bridges = Vec::from_iter(bridged.filter_map(|held| bridge_address(held.address)));
     add_routers(addresses, &bridges);
 }

@@ -10,15 +10,16 @@ use crate::index::cidrs::CoolingKey;
 use crate::index::hold::Hold;
 use crate::index::intervals::Intervals;
 use crate::index::lookup::PoolCounters;
+use crate::index::packed::Packed;
 use crate::index::space::FamilyIndex;
 use crate::index::state::State;
 use crate::model::command::Allocate;
 use crate::model::number::{Family, Span, number};
 use crate::model::outcome::Refusal;
-use crate::model::record::Reservation;
+use crate::model::record::{Allocation, Rank, Reservation};
 use crate::model::types::{ClusterTime, Kept, Order, PoolKey};
 use crate::rules::allocate::choice::{Choice, Pick, own_gateways};
-use crate::rules::guests::Launchers;
+use crate::rules::guests::{Launchers, is_same_container};
 use crate::rules::recovery::adds as recovery;
 use crate::rules::release::cooling::FORCED_REUSE_AFTER_MS;
 
@@ -40,6 +41,7 @@ pub(crate) fn pick<'a>(
     }
     for (slot, (choices, pick)) in slots.iter().zip(&mut picks).enumerate() {
         if pick.is_none() {
+            search.check_reserved(choices)?;
             *pick = search.pick_free(choices);
         }
         if pick.is_none() {
@@ -63,6 +65,8 @@ pub(crate) struct Search<'s, 'a> {
     due: BTreeSet<(&'s str, Family, u128)>,
     /// Addresses that are reserved for one of these names are available.
     names: Vec<String>,
+    /// `CLUSTER/NAMESPACE/NAME` of the pod, if it is expected to return.
+    identity: Option<String>,
     gateways: BTreeSet<IpAddr>,
     /// The other routers of the request. A pod may get one if an operator has allowed that.
     routers: Vec<IpAddr>,
@@ -97,6 +101,7 @@ impl<'s, 'a> Search<'s, 'a> {
             now,
             due: due(state, now),
             names: state.reservation_names(&request.attachment, &request.pod),
+            identity: state.returning_identity(&request.attachment, &request.pod),
             gateways: own_gateways(slots),
             routers: state.routers_of(request, slots),
             only_on_request: state.only_on_request(request, slots),
@@ -168,7 +173,7 @@ impl<'s, 'a> Search<'s, 'a> {
             || (self.routers.contains(&address) && !may_be_pod())
     }
 
-    /// The owner, handover, pool or reservation that keeps an address from this request.
+    /// The owner, handover, pool, reservation or wait that keeps an address from this request.
     fn hold(&self, choice: &Choice, address: IpAddr) -> Option<Hold> {
         let index = self.family_index(choice)?;
         if let Some(owner) = index.owners.get(number(address))
@@ -185,8 +190,58 @@ impl<'s, 'a> Search<'s, 'a> {
         if let Some((_, pool)) = choice.closed_in(index, number(address), number(address)) {
             return Some(Hold::Limited(pool.to_owned()));
         }
-        let reservation = index.reservation_over(number(address))?;
-        (!self.is_ours(reservation)).then(|| Hold::reservation(reservation, address))
+        if let Some(reservation) = index.reservation_over(number(address))
+            && !self.is_ours(reservation)
+            && !self.may_name(reservation)
+        {
+            return Some(Hold::reservation(reservation, address));
+        }
+        let waits = self.rank_for_another(index, number(address)).is_some();
+        self.state.hold(&choice.pool.space, address).filter(|_| waits)
+    }
+
+    /// The rank of an address that waits for another pod. A reservation for this pod overrules that.
+    fn rank_for_another(&self, index: &FamilyIndex, number: u128) -> Option<Rank> {
+        let cooling = index.cooling.get(&number).filter(|it| it.until > self.now)?;
+        let waiter = self.state.waits_for(cooling).filter(|_| self.state.has_version_5())?;
+        let is_ours = self.identity.as_deref() == Some(waiter)
+            || index.reservation_over(number).is_some_and(|it| self.is_ours(it));
+        (!is_ours).then_some(cooling.rank)
+    }
+
+    /// Whether the pod gets the addresses of a reservation if it names them.
+    fn may_name(&self, reservation: &Reservation) -> bool {
+        let Allocate { attachment, pod, .. } = self.request;
+        let pattern = reservation.spec.identity.as_deref();
+        pattern.is_some_and(|it| self.state.fits_pattern(it, attachment, pod))
+    }
+
+    /// Refuses a pod whose reserved address another pod has, unless a further one is there for it. The target of a migration
+    /// must start beside its source.
+    fn check_reserved(&self, choices: &'a [Choice]) -> Result<(), Refusal> {
+        let Allocate { attachment, pod, .. } = self.request;
+        let is_another = |owner: &Arc<Allocation>| {
+            let is_same_pod = !pod.uid.is_empty() && owner.pod.uid == pod.uid;
+            !is_same_pod
+                && !is_same_container(&owner.attachment, attachment)
+                && !self.state.is_same_vm(attachment, pod, owner)
+        };
+        let in_use = |choice: &'a Choice| {
+            let (space, index) =
+                (self.state.spaces.get(&choice.pool.space)?, self.family_index(choice)?);
+            let own = self.names.iter().flat_map(|name| space.reservations_of(name));
+            let lowest_in_use = own.filter_map(|it| part_of(choice, it)).filter_map(|part| {
+                index.owners.range(part.first..=part.last).find_map(|(number, owner)| {
+                    let owner = Some(Packed::unpack(owner)).filter(is_another)?;
+                    self.allows(choice, number).then_some((number, owner))
+                })
+            });
+            let (number, owner) = lowest_in_use.min_by_key(|(number, _)| *number)?;
+            let address = choice.span.family.address(number);
+            Some(Refusal::ReservedInUse { address, holder: owner.attachment.to_string() })
+        };
+        let refusal = choices.iter().filter(|_| self.state.has_version_5()).find_map(in_use);
+        refusal.filter(|_| self.reserved(choices).is_none()).map_or(Ok(()), Err)
     }
 
     pub(crate) fn is_ours(&self, reservation: &Reservation) -> bool {
@@ -229,11 +284,7 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// The lowest address of a reservation that a choice can give.
     fn lowest_in(&self, choice: &Choice, reservation: &Reservation) -> Option<u128> {
-        let spec = &reservation.spec;
-        if Family::of(spec.first) != choice.span.family {
-            return None;
-        }
-        let part = choice.span.intersection(number(spec.first), number(spec.last))?;
+        let part = part_of(choice, reservation)?;
         let free = self.next_free(choice, part.first, part.last).number;
         let cooling = self.family_index(choice)?.cooling.range(part.first..=part.last);
         let cooling =
@@ -245,14 +296,14 @@ impl<'s, 'a> Search<'s, 'a> {
     /// last.
     fn waiting(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
         let Allocate { attachment, pod, live_migration, .. } = self.request;
-        let identity = self.state.returning_identity(attachment, pod)?;
+        let identity = self.identity.as_ref()?;
         // After an earlier migration the guest uses the address that waits. A target pod that got it
         // could reset the guest's connections, which this network has not agreed to.
         if !live_migration && self.state.launchers(attachment, pod).next().is_some() {
             return None;
         }
         let newest = choices.iter().filter_map(|choice| {
-            let mut cooling = self.family_index(choice)?.cooling_for(&identity, &attachment.ifname);
+            let mut cooling = self.family_index(choice)?.cooling_for(identity, &attachment.ifname);
             Some((choice, cooling.find(|(_, number)| self.allows(choice, *number))?))
         });
         newest
@@ -373,18 +424,27 @@ impl<'s, 'a> Search<'s, 'a> {
         let is_allowed = |(_, _, number): &CoolingKey| self.is_open_to_all(choice, *number);
         let net = Span::of_net(choice.cidr);
         if let Some(cidr) = index.cidrs.get(choice.cidr.prefix_len(), net) {
-            return cidr.cooling.iter().copied().find(is_allowed);
+            let is_open =
+                |(rank, ..): &CoolingKey| *rank == Rank::Unproven || !self.state.has_version_5();
+            // Of the higher ranks, it can only have those of its other interfaces.
+            let own = self.identity.iter().flat_map(|it| index.all_cooling_for(it));
+            let own =
+                own.filter_map(|at| index.cooling.get(&at).map(|it| (it.rank, it.released, at)));
+            let open = cidr.cooling.iter().copied().take_while(is_open).find(is_allowed);
+            return open.or_else(|| own.filter(is_allowed).min());
         }
         // No pool with this network exists yet, so there is no index.
         let cooling = index.cooling.range(choice.span.first..=choice.span.last);
         cooling.map(|(number, it)| (it.rank, it.released, *number)).filter(is_allowed).min()
     }
 
-    /// Whether a choice may hand out a number. Ignores its present owner and its cool-down.
+    /// Whether a choice may hand out a number. Ignores its present owner, and a cool-down of the lowest rank.
     fn allows(&self, choice: &Choice, number: u128) -> bool {
+        let rank = || self.rank_for_another(self.family_index(choice)?, number);
         choice.span.first <= number
             && number <= choice.span.last
             && self.blocked_up_to(choice, number).is_none()
+            && rank().is_none_or(|it| it == Rank::Unproven)
     }
 
     /// The same for a pod that has no claim to the number.
@@ -422,7 +482,10 @@ impl<'s, 'a> Search<'s, 'a> {
             return Some(last);
         }
         let reservation = index.reservation_over(number)?;
-        (!self.is_ours(reservation)).then(|| crate::model::number::number(reservation.spec.last))
+        // With a set, the choice excludes all that the pod does not name.
+        let has_set = self.request.among.iter().any(|it| Family::of(it.0) == choice.span.family);
+        let is_open = self.is_ours(reservation) || has_set && self.may_name(reservation);
+        (!is_open).then(|| crate::model::number::number(reservation.spec.last))
     }
 
     /// The last number from `number` to `last` that comes before one whose cool-down is over.
@@ -498,6 +561,12 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         exclude
     }
+}
+
+/// The addresses of a reservation that are in the range of a choice.
+fn part_of(choice: &Choice, Reservation { spec, .. }: &Reservation) -> Option<Span> {
+    let part = choice.span.intersection(number(spec.first), number(spec.last));
+    part.filter(|_| Family::of(spec.first) == choice.span.family)
 }
 
 /// Addresses whose cool-down is over at the time `now`.

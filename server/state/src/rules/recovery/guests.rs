@@ -32,7 +32,8 @@ impl Apply<'_> {
                 };
                 let identity = (old.rank > Rank::Unproven).then_some(identity);
                 let key = AddressKey { space: space.to_owned(), address: family.address(*number) };
-                let cool_down_ms = self.state.cool_down_ms(space, key.address, identity);
+                let cool_down_ms =
+                    old.rank.lasts_ms(self.state.cool_down_ms(space, key.address, identity));
                 let until = old.released.plus_ms(cool_down_ms);
                 let waiter = identity.map_or(Waiter::Nobody, |it| Waiter::Identity(it.to_owned()));
                 let new = Cooling { until, waiter, ..Cooling::clone(old) };

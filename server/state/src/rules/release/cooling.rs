@@ -47,8 +47,16 @@ impl Apply<'_> {
         let (space, address) = (held.pool.space.as_str(), held.address.addr());
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
         let identity = identity.filter(|_| held.kept.is_none() || self.state.is_recovering());
-        let cool_down_ms =
-            self.state.record_life_ms(space, address, identity.as_deref(), may_be_used);
+        let rank = match (&identity, held.kept) {
+            (Some(_), None) => self.state.rank(owner),
+            _ => Rank::Unproven,
+        };
+        let cool_down_ms = rank.lasts_ms(self.state.record_life_ms(
+            space,
+            address,
+            identity.as_deref(),
+            may_be_used,
+        ));
         if self.now().plus_ms(cool_down_ms) <= self.now() {
             return;
         }
@@ -60,10 +68,7 @@ impl Apply<'_> {
             released,
             until: released.plus_ms(cool_down_ms),
             attachment: owner.attachment.clone(),
-            rank: match (&identity, held.kept) {
-                (Some(_), None) => self.state.rank(owner),
-                _ => Rank::Unproven,
-            },
+            rank,
             waiter: match identity {
                 Some(identity) => Waiter::Identity(identity),
                 None => Waiter::from_stored(self.state.usable_uid(&owner.pod)),
@@ -93,7 +98,7 @@ impl Apply<'_> {
     }
 
     /// If more than [`MAX_COOLING`] addresses cool down in a network around this one: the oldest of the
-    /// lowest rank whose cool-down is over.
+    /// lowest rank whose cool-down is over. The number of workloads has its own limit.
     fn beyond_the_limit(&self, space: &str, address: IpAddr) -> Option<IpAddr> {
         let family = Family::of(address);
         let index = self
@@ -110,6 +115,7 @@ impl Apply<'_> {
                 Rank::ALL.map(|rank| cidr.cooling.range((rank, ClusterTime(0), 0)..).next())
             })
             .flatten()
+            .filter(|(rank, ..)| *rank != Rank::Workload)
             .map(|(_, released, oldest)| (*released, family.address(*oldest)))
             .find(is_cool)
             .map(|(_, oldest)| oldest)
@@ -130,12 +136,7 @@ impl Apply<'_> {
         let cooling: Vec<_> = cooling.map(|(n, cooling)| (*n, Arc::clone(cooling))).collect();
         for (number, old) in cooling {
             let address = family.address(number);
-            let cool_down_ms = self.state.record_life_ms(
-                space,
-                address,
-                self.state.waits_for(&old),
-                old.may_be_used,
-            );
+            let cool_down_ms = self.state.life_ms(space, address, &old);
             let until = old.released.plus_ms(cool_down_ms);
             let key = AddressKey { space: space.to_owned(), address };
             if cool_down_ms == 0 || until <= self.now() {
@@ -194,6 +195,12 @@ impl State {
         let waits = identity.is_some_and(|name| cool_down_ms > 0 || may_pass && is_of_vm(name));
         planted!(WaitsBriefly => let waits = false);
         if waits { cool_down_ms.max(WAIT_MS) } else { cool_down_ms }
+    }
+
+    /// How long this record stays, from the release.
+    pub(crate) fn life_ms(&self, space: &str, address: IpAddr, cooling: &Cooling) -> u64 {
+        let identity = self.waits_for(cooling);
+        cooling.rank.lasts_ms(self.record_life_ms(space, address, identity, cooling.may_be_used))
     }
 
     /// How long the record of a cool-down stays. While a node is unreported that is longer than the cool-down, because

@@ -18,6 +18,8 @@ fn belongs(command: &Command, kind: EventKind) -> bool {
                 | Command::CreatePool(_)
                 | Command::UpdatePool { .. }
                 | Command::DeletePool(_)
+                | Command::EndWait { .. }
+                | Command::SetWorkloads { .. }
         ),
         // A launcher pod gets the addresses of another one that ends, or those that rest.
         EventKind::Allocated => {

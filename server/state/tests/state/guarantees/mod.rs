@@ -190,7 +190,10 @@ fn may_be_kept_back(state: &State, ask: &Allocate, address: IpAddr) -> bool {
         }
         _ => false,
     };
-    excludes(&ask.exclude) || ask.name_servers.contains(&address) || state.records().any(names_it)
+    excludes(&ask.exclude)
+        || !names::is_in_set(ask, address)
+        || ask.name_servers.contains(&address)
+        || state.records().any(names_it)
 }
 
 /// Space, address and owner of each address in use.

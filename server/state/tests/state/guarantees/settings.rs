@@ -36,6 +36,7 @@ fn expected(state: &State) -> Vec<(Key, Record)> {
         | Record::Registration(_)
         | Record::FormerPool(_)
         | Record::CopiedLabels(_)
+        | Record::Workload(_)
         | Record::Labels(_) => true,
     };
     let mut records = Vec::from_iter(state.records().filter(is_kept));
@@ -72,7 +73,7 @@ fn judge(scene: &Scene<'_>) {
 /// A limit leaves out only waiting addresses, and keeps the newest one.
 fn check_limit(state: &State) {
     let released = |(_, record): (Key, Record)| match record {
-        Record::Cooling(cooling) => Some(cooling.released),
+        Record::Cooling(cooling) => Some((cooling.until.0 == u64::MAX, cooling.released)),
         _ => None,
     };
     let mut limited = state.settings();

@@ -12,7 +12,7 @@ use super::guest::is_namesake;
 use super::range::Choice;
 use super::subnet::is_place;
 use super::{Expected, Given, Holding, Kind, Model, NANOS_A_MS, Pool, REUSE_AFTER_MS};
-use crate::sequence::names::{are_one_vm, fits, returns_as};
+use crate::sequence::names::{are_one_vm, fits, is_in_set, returns_as};
 
 /// A request in progress: what it may get, and what it has got so far.
 pub(super) struct Request<'a> {
@@ -79,18 +79,13 @@ impl Model {
                 return Err(kind);
             }
             self.serve_requested(&mut request)?;
-            for slot in 0..request.slots.len() {
-                if request.taken[slot].is_none() {
-                    let (address, choice) =
-                        self.pick(&request, slot).ok_or(Kind::PoolExhausted { slot })?;
-                    request.take(slot, address, choice);
-                }
-            }
+            self.serve_the_rest(&mut request)?;
             for ((_, choice), slot) in request.taken.iter().flatten().zip(&request.slots) {
                 self.check_routers(ask, &slot[*choice])?;
             }
         }
         let expected = self.hand_over(request, moves, revision);
+        self.note_start(ask, revision);
         if let Some((key, older)) = passed {
             self.holdings.get_mut(&ask.attachment).expect("just made").has_returned =
                 older.has_returned;
@@ -160,6 +155,9 @@ impl Model {
                 .into_iter()
                 .map(|it| self.offers(space_of(ask, slot), it, ask));
             slots.push(usable(offers.collect::<Result<Vec<_>, _>>()?.concat()));
+        }
+        for choice in slots.iter_mut().flatten().filter(|_| self.version >= 5) {
+            choice.addresses.retain(|it| is_in_set(ask, *it));
         }
         Ok(Request::new(ask, slots))
     }
@@ -296,6 +294,7 @@ impl Model {
             }
             if !self.could_have(request, space, *wanted)
                 && !self.could_reuse(request, space, *wanted)
+                || self.rank_for_another(request.ask, space, *wanted).is_some()
                 || request.slots[slot][choice].closed.contains(wanted)
                 || request.slots[slot][choice].ends.contains(wanted)
             {
@@ -304,6 +303,50 @@ impl Model {
             request.take(slot, *wanted, choice);
         }
         Ok(())
+    }
+
+    fn serve_the_rest(&self, request: &mut Request<'_>) -> Result<(), Kind> {
+        for slot in 0..request.slots.len() {
+            if request.taken[slot].is_none() {
+                self.wait_for_reserved(request, slot)?;
+                let (address, choice) =
+                    self.pick(request, slot).ok_or(Kind::PoolExhausted { slot })?;
+                request.take(slot, address, choice);
+            }
+        }
+        Ok(())
+    }
+
+    /// A pod takes no other address because another pod has its reserved one.
+    fn wait_for_reserved(&self, request: &Request<'_>, slot: usize) -> Result<(), Kind> {
+        let ask = request.ask;
+        let is_another = |key: &AttachmentKey| {
+            let pod = &self.holdings[key].pod;
+            (ask.pod.uid.is_empty() || pod.uid != ask.pod.uid)
+                && (&key.node, &key.container_id)
+                    != (&ask.attachment.node, &ask.attachment.container_id)
+                && !are_one_vm((&ask.attachment, &ask.pod), (key, pod))
+        };
+        let in_use = request.find(slot, |space, address| {
+            self.is_reserved_for(ask, space, address)
+                && self.owner(space, address).is_some_and(is_another)
+                && self.allows(request, space, address)
+        });
+        match in_use.filter(|_| self.version >= 5 && self.pick_reserved(request, slot).is_none()) {
+            Some((address, _)) => Err(Kind::AddressTaken(address)),
+            None => Ok(()),
+        }
+    }
+
+    fn is_reserved_for(&self, ask: &Allocate, space: &str, address: IpAddr) -> bool {
+        self.reservation(space, address).is_some_and(|it| fits(it.identity.as_deref(), &ask.pod))
+    }
+
+    /// The rank of an address that waits for another pod, and is not reserved for this one.
+    fn rank_for_another(&self, ask: &Allocate, space: &str, address: IpAddr) -> Option<Rank> {
+        let rest = self.resting.get(&(space.to_owned(), address)).filter(|_| self.version >= 5)?;
+        let is_anothers = rest.waits_for.is_some() && rest.waits_for != returns_as(&ask.pod);
+        (is_anothers && !self.is_reserved_for(ask, space, address)).then_some(rest.rank)
     }
 
     /// Whether only a cool-down keeps the address from this request.
@@ -324,10 +367,20 @@ impl Model {
 
     /// Whether only an owner or a cool-down keeps the address from this request.
     fn allows(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {
-        let kept = self.reservation(space, address);
+        let (kept, ask) = (self.reservation(space, address), request.ask);
+        let is_named = ask.requested.contains(&address)
+            || ask.among.iter().any(|(first, last)| (*first..=*last).contains(&address));
+        let opens = |identity: Option<&str>| {
+            fits(identity, &ask.pod)
+                || identity == Some("ns/*")
+                    && ask.pod.namespace == "ns"
+                    && is_named
+                    && self.version >= 5
+        };
         !self.is_router(request, space, address)
             && !request.taken.iter().flatten().any(|(taken, _)| *taken == address)
-            && kept.is_none_or(|r| fits(r.identity.as_deref(), &request.ask.pod))
+            && kept.is_none_or(|r| opens(r.identity.as_deref()))
+            && self.rank_for_another(ask, space, address).is_none_or(|it| it == Rank::Unproven)
             && (kept.is_some()
                 || request.ask.requested.contains(&address)
                 || !self.is_only_on_request(request.ask, &request.slots, address))
@@ -365,7 +418,8 @@ impl Model {
 
     fn pick_reserved(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
         request.find(slot, |space, address| {
-            self.reservation(space, address).is_some() && self.could_have(request, space, address)
+            self.is_reserved_for(request.ask, space, address)
+                && self.could_have(request, space, address)
         })
     }
 

@@ -22,6 +22,7 @@ pub(crate) enum Expected {
     Reservation(IpAddr),
     ReservationDeleted,
     Initialized,
+    Noted,
     Version(u32),
     Refused(Kind),
 }
@@ -89,6 +90,7 @@ impl From<&Done> for Expected {
             Done::Reservation(reservation) => Expected::Reservation(reservation.spec.first),
             Done::ReservationDeleted => Expected::ReservationDeleted,
             Done::Initialized => Expected::Initialized,
+            Done::Noted => Expected::Noted,
             Done::Version(version) => Expected::Version(*version),
             Done::Reported { .. }
             | Done::Recovering
@@ -99,8 +101,7 @@ impl From<&Done> for Expected {
             | Done::Imported(_)
             | Done::Confirmed(_)
             | Done::Enrolled { .. }
-            | Done::AccessChanged
-            | Done::Noted => {
+            | Done::AccessChanged => {
                 unreachable!("no sequence asks for it")
             }
         }
@@ -126,7 +127,9 @@ impl From<&Refusal> for Kind {
             | Refusal::DiffChanged
             | Refusal::OwnerChanged(_)
             | Refusal::HandoverChanged(_) => Kind::RevisionMismatch,
-            Refusal::AddressTaken { address, .. } => Kind::AddressTaken(*address),
+            Refusal::AddressTaken { address, .. } | Refusal::ReservedInUse { address, .. } => {
+                Kind::AddressTaken(*address)
+            }
             Refusal::AddressIsGateway(address) => Kind::AddressIsGateway(*address),
             Refusal::AddressOutsidePools { address, .. } => Kind::AddressOutsidePools(*address),
             Refusal::Fenced { fence } => Kind::Fenced(*fence),

@@ -3,7 +3,7 @@
 //! It scans plain maps and vectors, address by address: slow, but easy to verify. It uses only the
 //! types of commands and outcomes from the crate.
 //!
-//! Reading order: here, [`range`], [`fit`], [`kept_back`], [`order`], [`subnet`], [`moves`], [`allocate`], [`release`], [`guest`], [`probe`], [`node`], [`availability`],
+//! Reading order: here, [`range`], [`fit`], [`kept_back`], [`order`], [`subnet`], [`moves`], [`allocate`], [`release`], [`guest`], [`workload`], [`probe`], [`node`], [`availability`],
 //! [`admin`], [`expected`], [`agree`], [`reached`].
 
 mod admin;
@@ -23,6 +23,7 @@ mod reached;
 mod release;
 pub(crate) mod search;
 mod subnet;
+mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -171,6 +172,8 @@ pub(crate) struct Model {
     /// The keys of the labels that a controller has copied.
     pub(crate) copied: BTreeMap<NodeKey, BTreeSet<String>>,
     pub(crate) reservations: Vec<ReservationSpec>,
+    /// The identity of each workload's pods, and when it was last used.
+    pub(crate) workloads: BTreeMap<&'static str, Revision>,
     /// The addresses that may count as vacated. The state may forget more.
     pub(crate) vacated: BTreeSet<(String, IpAddr)>,
 }
@@ -233,6 +236,10 @@ impl Model {
             }
             Command::ReleaseAddress { place, attachment, if_revision } => {
                 self.release_address(place, attachment, *if_revision)
+            }
+            Command::EndWait { place, identity } => self.end_wait(place, identity),
+            Command::SetWorkloads { existing, deleted, deleted_at } => {
+                Ok(self.set_workloads((existing, deleted), *deleted_at, at.revision))
             }
             Command::DeletePool(key) => self.delete_pool(key),
             Command::CreateReservation(spec) => self.create_reservation(spec),
@@ -304,7 +311,7 @@ impl Model {
             _ if resting.waits_for.is_some() => WAIT_MS,
             cool_down_ms => cool_down_ms,
         };
-        resting.released + ms * NANOS_A_MS
+        if resting.rank == Rank::Workload { u64::MAX } else { resting.released + ms * NANOS_A_MS }
     }
 
     /// The first owner of an address.
@@ -358,7 +365,8 @@ impl Model {
     /// Whether an operator has allowed a pod to have this address although it is a router.
     fn may_be_router_pod(&self, space: &str, address: IpAddr) -> bool {
         let mut specs = self.pools.values().map(|pool| &pool.spec);
-        self.reservation(space, address).is_some_and(|kept| kept.identity.is_some())
+        self.reservation(space, address)
+            .is_some_and(|kept| kept.identity.as_ref().is_some_and(|it| it != "ns/*"))
             || specs.any(|spec| {
                 spec.key.space == space && spec.allocate_gateway && spec.cidr.contains(&address)
             })

@@ -28,6 +28,7 @@ pub(crate) const EVERY_NAME: &[&str] = &[
     "reservation deleted",
     "born",
     "version",
+    "workloads",
     "both ways at once",
     "in its own space",
     "the other way before",
@@ -87,6 +88,7 @@ impl Expected {
             Expected::ReservationDeleted => "reservation deleted",
             Expected::Initialized => "born",
             Expected::Version(_) => "version",
+            Expected::Noted => "workloads",
             Expected::Refused(kind) => kind.into(),
         }
     }

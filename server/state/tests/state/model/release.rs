@@ -4,6 +4,7 @@ use quorate_state::command::{Collect, Release};
 use quorate_state::record::Rank;
 use quorate_state::types::{AddressKey, AttachmentKey, Revision, Stamp};
 
+use super::workload::identity_of_one;
 use super::{Expected, FENCE_MS, Holding, Kind, Model, NANOS_A_MS, Resting};
 use crate::sequence::names::returns_as;
 
@@ -136,6 +137,11 @@ impl Model {
             let waits_for = returns_as(&holding.pod).filter(|_| given.kept.is_none());
             let rank = match holding.pod.name.as_str() {
                 _ if waits_for.is_none() => Rank::Unproven,
+                _ if identity_of_one(&holding.pod)
+                    .is_some_and(|it| self.workloads.contains_key(it)) =>
+                {
+                    Rank::Workload
+                }
                 "web-0" if holding.has_returned => Rank::Returned,
                 "web-0" => Rank::Unproven,
                 _ => Rank::Named,

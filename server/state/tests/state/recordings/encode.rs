@@ -43,6 +43,10 @@ pub(super) fn command(command: &Command) -> storage::Command {
                 if_revision: view::revision(*if_revision)
             }))
         }
+        Command::EndWait { place, identity } => end_wait(place, identity),
+        Command::SetWorkloads { existing, deleted, deleted_at } => {
+            workloads(existing, deleted, *deleted_at)
+        }
         Command::SetHandover { spec, if_revision, end, checked_by } => {
             handover(spec, *if_revision, *end, checked_by.as_ref())
         }
@@ -136,6 +140,12 @@ fn allocate(ask: &Allocate) -> v1::AllocateRequest {
         is_in_ledger: false,
         exclude: texts(&ask.exclude),
         name_servers: texts(&ask.name_servers),
+        among: Vec::from_iter(
+            ask.among.iter().map(|(first, last)| v1::Among {
+                first: first.to_string(),
+                last: last.to_string()
+            })
+        ),
         routers: texts(&ask.routers)
     })
 }
@@ -198,6 +208,23 @@ fn collect(all: &Collect) -> v1::CollectRequest {
         boot_id: &all.boot_id,
         machine_id: &all.machine_id,
         victims: victims
+    })
+}
+
+fn end_wait(place: &quorate_state::types::AddressKey, identity: &str) -> Message {
+    let (space, address, waits_for) =
+        (place.space.clone(), place.address.to_string(), identity.into());
+    Message::EndWait(v1::ReleaseAddressRequest { space, address, waits_for, ..Default::default() })
+}
+
+fn workloads(existing: &[String], deleted: &[String], at: Revision) -> Message {
+    let cluster = existing.iter().chain(deleted).find_map(|it| it.split('/').next()).unwrap_or("c");
+    let short = |all: &[String]| all.iter().map(|it| it[cluster.len() + 1..].to_owned()).collect();
+    Message::SetWorkloads(v1::SetWorkloadsRequest {
+        cluster: cluster.to_owned(),
+        existing: short(existing),
+        deleted: short(deleted),
+        deleted_at: Some(view::revision(at)),
     })
 }
 

@@ -86,7 +86,9 @@ pub(super) fn version_of(command: &storage::Command) -> u32 {
             Command::PoolsChecked(_)
             | Command::SkipNodeByForce(_)
             | Command::SettingsKept(_)
-            | Command::ReleaseNode(_),
+            | Command::ReleaseNode(_)
+            | Command::EndWait(_)
+            | Command::SetWorkloads(_),
         ) => 5,
         Some(
             Command::AgentChecked(_)

@@ -128,6 +128,7 @@ impl Runner {
                 machine_id: words.text("machine").map(str::to_owned),
                 silent_at: revision(&words, "silent-at")?,
             }),
+            "workload" | "workload-deleted" | "end-wait" => self.about_waits(&words),
             "release-node" => self.release_node(&words),
             "release-subnets" => self.apply(Command::ReleaseSubnets(node(words.plain(0)?))),
             "accept" => self.apply(Command::AcceptNode {
@@ -136,6 +137,24 @@ impl Runner {
             }),
             _ => self.query(&words),
         }
+    }
+
+    /// `workload NAME`, `workload-deleted NAME [at=INDEX]` and `end-wait ADDRESS IDENTITY`
+    fn about_waits(&mut self, words: &Words<'_>) -> Result<String, String> {
+        let first = words.plain(0)?;
+        let deleted_at = revision(words, "at")?.unwrap_or(self.state.cluster().revision);
+        let names = |verb| Vec::from_iter((words.verb == verb).then(|| format!("c1/{first}")));
+        self.apply(match words.verb {
+            "end-wait" => Command::EndWait {
+                place: AddressKey { space: "default".to_owned(), address: parse(first)? },
+                identity: format!("c1/{}", words.plain(1)?),
+            },
+            _ => Command::SetWorkloads {
+                existing: names("workload"),
+                deleted: names("workload-deleted"),
+                deleted_at,
+            },
+        })
     }
 
     fn release_node(&mut self, words: &Words<'_>) -> Result<String, String> {
@@ -212,6 +231,7 @@ impl Runner {
                     "bridge",
                     "without",
                     "name-servers",
+                    "among",
                 ],
             ]
             .concat(),
@@ -232,6 +252,7 @@ impl Runner {
             routers: words.list("routers")?,
             exclude: words.list("without")?,
             name_servers: words.list("name-servers")?,
+            among: words.list("among")?.into_iter().map(|it| (it, it)).collect(),
         })))
     }
 

@@ -238,6 +238,9 @@ pub(super) fn address(state: &State, space: &str, address: IpAddr) -> String {
         Some(Hold::Cooling(cooling)) => {
             format!("cools down for {} s after {}", left_s(&cooling), cooling.attachment)
         }
+        Some(Hold::Waiting { cooling, identity }) if cooling.until.0 == u64::MAX => {
+            format!("waits without an end for {identity}")
+        }
         Some(Hold::Waiting { cooling, identity }) => {
             format!("waits {} h for {identity}", left_s(&cooling) / 3_600)
         }

@@ -109,6 +109,16 @@ pub(crate) fn returns_as(pod: &Pod) -> Option<&'static str> {
     }
 }
 
+/// Whether a request's set has the address, or none of its family.
+pub(crate) fn is_in_set(ask: &quorate_state::command::Allocate, address: IpAddr) -> bool {
+    ask.among.iter().all(|(first, _)| first.is_ipv4() != address.is_ipv4())
+        || ask.among.iter().any(|(first, last)| (*first..=*last).contains(&address))
+}
+
+/// The workloads that a controller may find, each with the identity of its pods.
+pub(crate) const WORKLOADS: [(&str, &str); 2] =
+    [("c/ns/web-", "c/ns/web-0"), ("c/ns/virt-launcher-vm", "c/ns/virt-launcher-vm")];
+
 /// Whether both are launcher pods of one virtual machine.
 pub(crate) fn are_one_vm(one: (&AttachmentKey, &Pod), other: (&AttachmentKey, &Pod)) -> bool {
     let vm = returns_as(one.1).filter(|name| name.contains("virt-launcher"));

@@ -82,6 +82,13 @@ pub(crate) enum Action {
         /// The node is alive after all, and raises its epoch as the error requires.
         lives: bool,
     },
+    /// A controller finds a workload, or has found it deleted so many log entries ago.
+    Workload {
+        is_vm: bool,
+        deleted: Option<u64>,
+    },
+    /// An operator ends one of the waits.
+    EndWait(usize),
     /// A controller releases the addresses of a node that the leader found silent so many log entries ago.
     SwitchedOff {
         node: u8,
@@ -321,6 +328,9 @@ pub(super) fn action() -> impl Strategy<Value = Action> {
             .prop_map(|(node, machine, lives)| Action::Retire { node, machine, lives }),
         1 => (0..3_u8, option::weighted(0.3, 0..4_u8), 0..12_u64)
             .prop_map(|(node, machine, ago)| Action::Deleted { node, machine, ago }),
+        3 => (any::<bool>(), option::weighted(0.3, 0..12_u64))
+            .prop_map(|(is_vm, deleted)| Action::Workload { is_vm, deleted }),
+        1 => any::<usize>().prop_map(Action::EndWait),
         1 => (0..3_u8, 0..12_u64).prop_map(|(node, ago)| Action::SwitchedOff { node, ago }),
         1 => (0..3_u8, 0..3_u8).prop_map(|(node, machine)| Action::Accept { node, machine }),
         2 => any::<usize>().prop_map(Action::ReleaseAddress),

@@ -117,9 +117,9 @@ impl World {
             Action::Retire { node, machine, lives } => {
                 Some(self.retire(*node, *machine, *lives, state))
             }
-            Action::SwitchedOff { node: index, ago } => (state.has_version_5()).then(|| {
-                Command::ReleaseNode { node: node(*index), silent_at: revision_before(*ago, state) }
-            }),
+            Action::SwitchedOff { .. } | Action::Workload { .. } | Action::EndWait(_) => {
+                of_version_5(action, state).filter(|_| state.has_version_5())
+            }
             Action::Deleted { node, machine, ago } => Some(deleted(*node, *machine, *ago, state)),
             Action::Accept { node: index, machine: now } => {
                 Some(Command::AcceptNode { node: node(*index), machine_id: machine(*now) })
@@ -269,6 +269,7 @@ impl World {
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
             routers: device_if(&[0, 2]),
             name_servers: device_if(&[1]),
+            among: device_if(&[3]).into_iter().map(four_around).collect(),
             exclude: device_if(&[3]).into_iter().map(IpNet::from).collect(),
         }))
     }
@@ -466,7 +467,7 @@ fn reservation(space: u8, net: u8, first: u8, length: u8, identity: u8) -> Reser
         space: names::space(space),
         first: address(cidr, first),
         last: address(cidr, first + length),
-        identity: ["ns/web-0", "ns/web-x7k2p", "c/ns/virt-launcher-vm", "west/ns/web-0"]
+        identity: ["ns/web-0", "ns/web-x7k2p", "c/ns/virt-launcher-vm", "west/ns/web-0", "ns/*"]
             .get(usize::from(identity))
             .map(|identity| (*identity).to_owned()),
         note: String::new(),
@@ -492,4 +493,39 @@ fn deleted(index: u8, dead: Option<u8>, ago: u64, state: &State) -> Command {
 fn revision_before(ago: u64, state: &State) -> Revision {
     let now = state.cluster().revision;
     Revision { index: now.index.saturating_sub(ago), ..now }
+}
+
+fn of_version_5(action: &Action, state: &State) -> Option<Command> {
+    Some(match *action {
+        Action::SwitchedOff { node: index, ago } => {
+            Command::ReleaseNode { node: node(index), silent_at: revision_before(ago, state) }
+        }
+        Action::Workload { is_vm, deleted: ago } => {
+            let name = vec![names::WORKLOADS[usize::from(is_vm)].0.to_owned()];
+            let (existing, deleted) =
+                if ago.is_some() { (Vec::new(), name) } else { (name, Vec::new()) };
+            Command::SetWorkloads {
+                existing,
+                deleted,
+                deleted_at: revision_before(ago.unwrap_or(0), state),
+            }
+        }
+        Action::EndWait(index) => {
+            let waits = state.records().filter_map(|record| match record {
+                (
+                    quorate_state::record::Key::Cooling(place),
+                    quorate_state::Record::Cooling(it),
+                ) => Some(Command::EndWait { place, identity: state.waits_for(&it)?.to_owned() }),
+                _ => None,
+            });
+            pick(&Vec::from_iter(waits), index)?.clone()
+        }
+        _ => return None,
+    })
+}
+
+/// First and last of the four addresses of the smallest such network around this one.
+fn four_around(address: IpAddr) -> (IpAddr, IpAddr) {
+    let net = IpNet::new_assert(address, IpNet::from(address).prefix_len() - 2);
+    (net.network(), net.broadcast())
 }

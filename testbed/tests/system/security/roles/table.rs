@@ -125,6 +125,10 @@ fn message(method: &str, local: &TokenSigner) -> Vec<u8> {
             v1::ReleaseSubnetsRequest { node, ..Default::default() }.encode_to_vec()
         }
         "ReleaseNode" => v1::ReleaseNodeRequest { node }.encode_to_vec(),
+        "ListWorkloads" | "SetWorkloads" => {
+            v1::ListWorkloadsRequest { cluster: "local".into(), after: String::new() }
+                .encode_to_vec()
+        }
         "AskAboutNodes" => {
             let cluster = "local".into();
             v1::AskAboutNodesRequest { cluster, ..Default::default() }.encode_to_vec()

@@ -1,0 +1,189 @@
+//! The pods of a StatefulSet and of a virtual machine stop and start in a small pool, while other pods want their addresses.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use quorate_proto::v1;
+use quorate_proto::v1::admin_client::AdminClient;
+use quorate_proto::v1::controller_client::ControllerClient;
+use quorate_state::record::{Key, Rank};
+use quorate_state::{FORCED_REUSE_AFTER_MS, Record, State};
+use serde_json::json;
+
+use super::losses::retry;
+use super::operator::{GaveUp, NAME, timed};
+use super::{Cluster, Crash};
+use crate::event::{Attachment, LostAddress, RunEvent};
+use crate::node::plugin::CniCall;
+use crate::node::{Node, Role};
+use crate::runtime::world::{self, chance};
+use crate::wire::{CLUSTER, node_to_wire};
+
+/// Deadline of a call.
+const PATIENCE: Duration = Duration::from_millis(500);
+/// Name of the pool, the network and the namespace.
+const POOL: &str = "steady";
+/// Each workload with the beginning of its pod's name.
+const WORKLOADS: [(&str, &str); 2] =
+    [("steady/db-", "db-0"), ("steady/virt-launcher-erp", "virt-launcher-erp-")];
+
+const KEPT: &str = "workloads: their addresses wait in a full pool";
+const FREED: &str = "workloads: the addresses of deleted ones come back";
+/// What happens here. A campaign must have seen all of it.
+pub(crate) const STEPS: [&str; 2] = [KEPT, FREED];
+
+/// A running pod.
+pub(super) struct Pod {
+    /// Its name without the part that each start changes.
+    pub(super) workload: &'static str,
+    pub(super) attachment: Attachment,
+    pub(super) address: IpAddr,
+}
+
+impl Pod {
+    /// Makes one sandbox. The name of the pool is that of the network and the namespace too.
+    pub(super) async fn try_start(
+        node: &Node,
+        pool: &str,
+        workload: &'static str,
+        requested: Option<IpAddr>,
+    ) -> Option<Pod> {
+        let uid = format!("{}-{}", node.name(), world::now());
+        let end = format!("{:05}", world::now() / 1_000_000 % 100_000);
+        let name =
+            if workload.ends_with('-') { format!("{workload}{end}") } else { workload.to_owned() };
+        let container = format!("{name}-{}", world::now());
+        let pod = v1::Pod { namespace: pool.into(), name, uid, identity: None };
+        let attachment = Attachment {
+            node: node.name(),
+            network: pool.into(),
+            container: container.clone(),
+            ifname: "eth0".into(),
+        };
+        node.start_sandbox(&container, &pod);
+        let config = json!({"ipam": {"pools": [pool]}});
+        let call = CniCall { config, pod, requested, ..CniCall::default() };
+        let Some(address) =
+            node.add(&attachment, call).await.ok().and_then(|mut it| it.pop_first())
+        else {
+            node.stop_sandbox(&container);
+            node.del(&attachment, false).await;
+            return None;
+        };
+        node.record(RunEvent::PodUses { pod: container, address: Some(address.to_string()) });
+        Some(Pod { workload, attachment, address })
+    }
+
+    /// If its DEL is lost, the agent has to release the address.
+    async fn stop(&self, node: &Node, is_del_lost: bool) {
+        node.record(RunEvent::PodUses { pod: self.attachment.container.clone(), address: None });
+        node.stop_sandbox(&self.attachment.container);
+        if !is_del_lost {
+            node.del(&self.attachment, false).await;
+        }
+    }
+}
+
+impl Cluster {
+    /// The controller sees both workloads once, and then pauses until they are deleted.
+    ///
+    /// # Errors
+    /// A pod does not start, as if batch jobs had filled the pool or a deleted workload had kept its address.
+    pub async fn stop_workloads(&self) -> Result<(), GaveUp> {
+        if !self.leader_knows(State::has_version_5) {
+            return Ok(());
+        }
+        // It has three addresses.
+        let (cidr, last) = ("10.94.0.0/29".into(), "10.94.0.3".into());
+        let spec = v1::PoolSpec { name: POOL.into(), cidr, last, ..Default::default() };
+        let request = v1::CreatePoolRequest { spec: Some(spec) };
+        let create =
+            async |wire| AdminClient::new(wire).create_pool(timed(request.clone(), PATIENCE)).await;
+        self.repeat("create a pool", create).await?;
+        let node = &Node::new(self, Role::Scripted, node_to_wire("w"), "w");
+        node.boot();
+        node.start_agent();
+        let start = async |name| {
+            retry("start a pod", async || Pod::try_start(node, POOL, name, None).await).await
+        };
+        let pods = [start(WORKLOADS[0].1).await?, start(WORKLOADS[1].1).await?];
+        self.set_workloads(false).await?;
+        start("job-1").await?.stop(node, false).await;
+        for pod in &pods {
+            pod.stop(node, chance(30)).await;
+        }
+        if chance(30) {
+            self.end(self.leader().as_slice(), Crash::Power, PATIENCE);
+        }
+        let is_empty = |state: &State| {
+            pods.iter().all(|it| state.owners_of("default", it.address).next().is_none())
+        };
+        retry("wait for the releases", async || self.leader_knows(is_empty).then_some(())).await?;
+        world::sleep(Duration::from_millis(FORCED_REUSE_AFTER_MS * 11 / 10)).await;
+        let mut others = vec![start("job-2").await?];
+        for requested in [None, Some(pods[0].address), Some(pods[1].address)] {
+            others.extend(Pod::try_start(node, POOL, "web-", requested).await);
+        }
+        for pod in &pods {
+            if others.iter().any(|it| it.address == pod.address) {
+                self.record(RunEvent::LostAddress(LostAddress::Taken(pod.workload.to_owned())));
+            }
+        }
+        self.record_step(KEPT);
+        self.set_workloads(true).await?;
+        for _ in others.len()..3 {
+            start("web-").await?;
+        }
+        self.record_step(FREED);
+        Ok(())
+    }
+
+    async fn set_workloads(&self, are_deleted: bool) -> Result<(), GaveUp> {
+        let names = WORKLOADS.map(|(name, _)| name.to_owned()).to_vec();
+        let (existing, deleted) =
+            if are_deleted { (Vec::new(), names) } else { (names, Vec::new()) };
+        let send = async |wire| {
+            let (mut client, cluster) = (ControllerClient::new(wire), CLUSTER.to_owned());
+            let list = v1::ListWorkloadsRequest { cluster: cluster.clone(), after: String::new() };
+            let header = client.list_workloads(timed(list, PATIENCE)).await?.into_inner().header;
+            let (existing, deleted, deleted_at) =
+                (existing.clone(), deleted.clone(), header.and_then(|it| it.revision));
+            let request = v1::SetWorkloadsRequest { cluster, existing, deleted, deleted_at };
+            client.set_workloads(timed(request, PATIENCE)).await
+        };
+        self.repeat("name the workloads", send).await.map(drop)
+    }
+
+    /// The operator ends every wait that a full pool would respect.
+    ///
+    /// # Errors
+    /// One of them does not end.
+    pub async fn end_waits(&self) -> Result<(), GaveUp> {
+        let waits = |state: &State| {
+            let all = state.records().filter_map(|record| match record {
+                (Key::Cooling(place), Record::Cooling(it)) if it.rank > Rank::Unproven => {
+                    let (space, address) = (place.space, place.address.to_string());
+                    let waits_for = state.waits_for(&it)?.to_owned();
+                    Some(v1::ReleaseAddressRequest {
+                        space,
+                        address,
+                        waits_for,
+                        ..Default::default()
+                    })
+                }
+                _ => None,
+            });
+            Vec::from_iter(all.filter(|_| state.has_version_5()))
+        };
+        retry("end the waits", async || {
+            let seat = self.leader()?;
+            let requests = self.replica(seat)?.machine.read(waits);
+            let mut client = AdminClient::new(self.net().channel(0, NAME, &self.address(seat)));
+            for request in &requests {
+                client.release_address(timed(request.clone(), PATIENCE)).await.ok()?;
+            }
+            Some(())
+        })
+        .await
+    }
+}
