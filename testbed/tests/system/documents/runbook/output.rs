@@ -35,7 +35,11 @@ fn lasting_words(line: &str) -> Vec<&str> {
         let address = word.trim_matches(['"', ',', ':']).split('/').next().unwrap_or_default();
         address.parse::<IpAddr>().is_ok_and(|address| address.is_ipv4() && !address.is_loopback())
     };
-    let changes = |word: &str| word.contains(|c: char| c.is_ascii_digit()) && !is_address(word);
+    // A random id can happen to have only letters.
+    let is_id = |word: &str| word.len() >= 8 && word.chars().all(|c| c.is_ascii_hexdigit());
+    let changes = |word: &str| {
+        word.contains(|c: char| c.is_ascii_digit()) && !is_address(word) || is_id(word)
+    };
     line.split_whitespace().map(|word| if changes(word) { "#" } else { word }).collect()
 }
 
@@ -56,6 +60,7 @@ pub(crate) fn rewrite(page: &str, blocks: &[(&Shown, String)]) -> Result<()> {
 fn only_ids_times_and_counts_may_differ() {
     let shown = Shown { lines: 0..0, text: "NAME  AGE\n…\n10.0.0.1/24  used  3s\n".into() };
     assert!(shown.check("NAME AGE\nmore\n10.0.0.1/24 used 14s").is_ok());
+    assert_eq!(lasting_words("CA deaaaead"), lasting_words("CA 1755ee13"));
     for printed in [
         "NAME AGE\n10.0.0.2/24 used 3s",
         "NAME AGE\n10.0.0.1/24 free 3s",
