@@ -81,6 +81,7 @@ impl Pod {
         if !is_del_lost {
             node.del(&self.attachment, false).await;
         }
+        node.unlist(&self.attachment.container);
     }
 }
 
