@@ -15,6 +15,8 @@ pub struct Args {
     pub pod_name: String,
     /// `K8S_POD_UID`.
     pub pod_uid: String,
+    /// `CNI_IFNAME`, which the caller adds.
+    pub ifname: String,
 }
 
 /// Why the arguments are invalid.

@@ -16,6 +16,7 @@
 //! | `routes`, `dns`, `resolvConf`, `addresses` | all | copied into the result |
 //! | `args.cni.ips`, `runtimeConfig.ips`, `CNI_ARGS` `IP` | all | requested addresses |
 //! | `args.cni.among` | Quorate | the set from which the pod gets its addresses |
+//! | `args.cni.vmStart`, `args.cni.vmAddresses` | Quorate | what the admission policy tells of a virtual machine |
 //! | `identity`, `args.cni.identity`, `liveMigration` | Quorate | which pods get the same addresses |
 //! | `probe` | Quorate | when the plugin asks the wire for the addresses |
 //! | `lenient`, `wholePrefix`, `allowOffSubnetGateway`, `strict` | Quorate | which bounds, and which keys without effect, are accepted |
@@ -58,6 +59,8 @@ pub struct Addressing {
     pub identity: identity::Configured,
     /// `liveMigration`.
     pub live_migration: bool,
+    /// `args.cni.vmStart`.
+    pub vm_start: bool,
     /// `probe`.
     pub probe: Probe,
     /// `addresses`.
@@ -122,6 +125,7 @@ impl Addressing {
                 uid: args.pod_uid,
             }),
             live_migration: self.live_migration,
+            vm_start: self.vm_start,
             among: self.among.to_wire(),
             bridge_is_gateway: self.bridge_is_gateway && may_lack_gateway,
             routers: self.routers().iter().take(MAX_LIST).map(ToString::to_string).collect(),
@@ -174,8 +178,7 @@ impl Addressing {
         let gateway = slots.subnet(ipam, gateway);
         slots.sets(ipam, "ranges", Origin::Sets);
         slots.pools(ipam);
-        let chosen = pool_choice::narrow(&mut slots, &mut of_pod);
-        slots.keep(chosen);
+        pool_choice::narrow(&mut slots, &mut of_pod).unwrap_or_else(|it| slots.errors.push(it));
         let args_gateways = if by_args { gateways.clone() } else { Vec::new() };
         let mut reserved = Reserved::new(gateway, args_gateways, top);
         reserved.exclude(&exclude, has_range, &mut slots);
@@ -196,6 +199,7 @@ impl Addressing {
             among,
             identity: slots.keep(identity),
             live_migration: slots.keep(ipam.flag("liveMigration")),
+            vm_start: slots.keep(of_pod.flag("vmStart")),
             probe: slots.keep(Probe::read(ipam, top)),
             fixed,
             gateway,

@@ -71,8 +71,8 @@ pub(super) fn migration_warning(pod: &str, identity: &Configured, shares: bool) 
         let text = "has no effect, because identity is empty: remove one of the two";
         return (shares && may_migrate).then(|| Remark::warning("ipam.liveMigration", text));
     }
-    let text = "is missing for this virtual machine, whose name has more than 42 characters: give it an identity of its \
-        own in cni-args, or another pod can get its address after a migration";
+    let text = "is missing for this virtual machine, whose name has more than 42 characters: install the chart's \
+        admission policy, or another pod can get its address after a migration";
     (origin == Origin::CutName && !is_known).then(|| Remark::warning("args.cni.identity", text))
 }
 

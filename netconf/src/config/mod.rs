@@ -38,6 +38,7 @@ pub mod settings;
 pub mod slots;
 pub mod spelling;
 pub mod usable;
+pub(crate) mod vm;
 pub mod whereabouts;
 
 #[cfg(test)]

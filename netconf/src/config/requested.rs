@@ -1,4 +1,4 @@
-//! Addresses that a pod requests: `args.cni.ips`, `CNI_ARGS` `IP` and `GATEWAY`, `runtimeConfig.ips`.
+//! Addresses that a pod requests: `args.cni.ips`, `CNI_ARGS` `IP` and `GATEWAY`, `runtimeConfig.ips`, `args.cni.vmAddresses`.
 //!
 //! The pod gets such an address from the configured ranges and pools, instead of the next free one. The cluster
 //! refuses it if it is taken, a gateway, or in none of them. This differs from whereabouts, which adds the address of
@@ -13,6 +13,7 @@ use super::among::Among;
 use super::error::Error;
 use super::fields::Fields;
 use super::remark::Remark;
+use super::vm;
 use crate::cni::args::Args;
 use crate::cni::result::AddResult;
 
@@ -51,7 +52,7 @@ pub fn ips(
     texts.extend(conventional.into_iter().map(|text| ("args.cni.ips", text)));
     let by_runtime = runtime.strings("ips", MAX_SLOTS)?;
     texts.extend(by_runtime.into_iter().map(|text| ("runtimeConfig.ips", text)));
-    let mut ips = Vec::with_capacity(texts.len());
+    let mut ips = vm::read(of_pod, &args.ifname)?;
     for (field, text) in texts {
         let ip = parsed(field, &text)?;
         if !ips.contains(&ip) {

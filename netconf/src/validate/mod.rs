@@ -3,7 +3,8 @@
 //! In reading order: this file (arguments and exit codes); [`source`] and `objects`: find the networks in a file;
 //! `profiles`: those for DRANET;
 //! `syntax`: explains syntax errors; [`report`]: checks one network; [`plan`]: what its ADD would do; `shared`:
-//! problems that only several networks together have; [`pod`]: the identity of one pod; [`text`]: the
+//! problems that only several networks together have; [`pod`]: the identity of one pod; `vm`: the addresses of
+//! a virtual machine; [`text`]: the
 //! output for people.
 //!
 //! It reads a configuration with the same code as an ADD. Deliberately absent: whether named pools exist and have
@@ -22,6 +23,7 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 pub mod text;
+mod vm;
 
 use std::ffi::OsString;
 use std::io;
@@ -40,6 +42,7 @@ const HELP: &str = "\
 Shows what the plugin would do with a network configuration, without a cluster.
 
 Usage: quorate validate FILE|- [-o text|json] [--strict] [--pod NAMESPACE/NAME]
+       quorate validate --vm FILE|-
 
 FILE (or standard input, at most 8 MiB) contains one or more documents in JSON or YAML. Each can be a
 network configuration, a list of plugins (conflist), a NetworkAttachmentDefinition, an object of the
@@ -54,6 +57,7 @@ Options:
   -o, --output text|json   text for people (default), or one JSON object
       --strict             exit with 1 if there are warnings
       --pod NAMESPACE/NAME show the identity of this pod, and if it keeps its addresses
+      --vm                 the file has VirtualMachines: check the addresses that they choose
   -h, --help               this text
 
 Exit codes:
@@ -95,6 +99,7 @@ struct Options {
     file: String,
     json: bool,
     strict: bool,
+    has_vms: bool,
     pod: Option<PodName>,
 }
 
@@ -126,6 +131,7 @@ impl Options {
             match name {
                 "-h" | "--help" => return Ok(None),
                 "--strict" => options.strict = true,
+                "--vm" => options.has_vms = true,
                 "--pod" => {
                     let pod = value.or_else(|| rest.next().cloned()).unwrap_or_default();
                     options.pod = Some(PodName::parse(&pod).ok_or(UsageError::Pod(pod))?);
@@ -152,7 +158,18 @@ impl Options {
             Ok(bytes) => bytes,
             Err(error) => return failed(&format!("{} cannot be read: {error}", self.file)),
         };
-        self.judge(&bytes)
+        if !self.has_vms {
+            return self.judge(&bytes);
+        }
+        match vm::check(&bytes) {
+            Ok(stdout) if self.json => {
+                let stdout =
+                    format!("{:#}\n", json!({"addresses": Vec::from_iter(stdout.lines())}));
+                Answer { stdout, stderr: String::new(), code: 0 }
+            }
+            Ok(stdout) => Answer { stdout, stderr: String::new(), code: 0 },
+            Err(mistake) => failed(&format!("{}: {mistake}", self.file)),
+        }
     }
 
     fn judge(&self, bytes: &[u8]) -> Answer {

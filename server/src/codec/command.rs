@@ -162,6 +162,7 @@ pub fn allocate(request: &v1::AllocateRequest) -> Result<Allocate, Malformed> {
         machine_id: optional_name("machine_id", &request.machine_id)?,
         replaces: request.replaces.as_ref().map(|id| optional_name("replaces", id)).transpose()?,
         live_migration: request.live_migration,
+        vm_start: request.vm_start,
         routers: routers("routers", &request.routers)?,
         bridge_is_gateway: request.bridge_is_gateway,
         exclude: exclusions("exclude", &request.exclude)?,

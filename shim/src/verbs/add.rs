@@ -56,7 +56,7 @@ pub(super) async fn run(
     if invocation.env.is_from_agent() && !kernel::end_with_parent() {
         return Err(Failure::new(Code::TryAgain, "TRY_AGAIN: the agent has ended"));
     }
-    let args = Args::parse(&invocation.env.args)?;
+    let args = Args { ifname: invocation.env.ifname.clone(), ..Args::parse(&invocation.env.args)? };
     let addressing = Addressing::parse_for_add(&mut invocation.network, &args)?;
     if invocation.network.remarks.iter().any(|remark| remark.level == Level::Warning) {
         // The pod starts all the same, so only the agent's metrics show this.

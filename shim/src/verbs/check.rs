@@ -22,7 +22,7 @@ pub(super) async fn run(
     summary: &mut CallSummary,
 ) -> Result<(), Failure> {
     let previous = prev_result::for_check(&mut invocation.network.top)?;
-    let args = Args::parse(&invocation.env.args)?;
+    let args = Args { ifname: invocation.env.ifname.clone(), ..Args::parse(&invocation.env.args)? };
     let addressing = Addressing::parse(&mut invocation.network, &args)?;
     log::warnings(&mut invocation.network);
     let fixed: Vec<IpAddr> = addressing.fixed.iter().map(|ip| ip.address.addr()).collect();

@@ -84,6 +84,10 @@ fn got_others(history: &RunHistory, add: &Observation) -> Option<Finding> {
         })
     });
     let (revision, release, last, had) = releases.max_by_key(|(revision, ..)| *revision)?;
+    // Then the guest's address waits, which the pod's DEL does not name.
+    if history.kept.get(last).is_some_and(|kept| !kept.is_empty()) {
+        return None;
+    }
     // After that time a full pool may have given them to another pod.
     let are_kept = (add.at - release.began) * FASTEST < FORCED_MS * 1_000_000;
     let was_last =

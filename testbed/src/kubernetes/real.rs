@@ -25,6 +25,9 @@ pub struct ApiServer {
     folder: tempfile::TempDir,
 }
 
+/// The API that has MutatingAdmissionPolicies in this release of Kubernetes.
+const POLICIES: &str = "admissionregistration.k8s.io/v1beta1";
+
 impl ApiServer {
     /// Starts it, and waits until it has the CRDs.
     pub async fn start() -> Result<ApiServer> {
@@ -62,7 +65,8 @@ impl ApiServer {
             "--etcd-servers=http://{store} --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --secure-port={} \
              --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/24 --cert-dir=. --token-auth-file=users \
              --authorization-mode=RBAC --service-account-key-file=pub --service-account-signing-key-file=key \
-             --service-account-issuer=https://kubernetes.default.svc",
+             --service-account-issuer=https://kubernetes.default.svc --feature-gates=MutatingAdmissionPolicy=true \
+             --runtime-config={POLICIES}=true",
             api.port()
         );
         let proxying = format!("--kubeconfig=admin proxy --port={}", proxy.port());
@@ -81,11 +85,22 @@ impl ApiServer {
 
     /// Applies the controller's objects as the chart makes them with these values, which are separated by commas.
     pub fn install(&self, values: &str) -> Result<()> {
-        let arguments = format!("template -n quorate --set {values} -s templates/controller.yaml");
-        let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/chart");
-        let manifests = output_of(Command::new("helm").args(arguments.split(' ')).arg(chart))?;
-        self.apply(&manifests)?;
+        self.apply_template(&format!("--set {values} -s templates/controller.yaml"))?;
         self.kubectl("wait --for condition=Established crd --all").map(drop)
+    }
+
+    /// Applies the chart's admission policy for virtual machines.
+    pub fn install_vm_policy(&self) -> Result<()> {
+        self.apply_template(&format!(
+            "-a {POLICIES}/MutatingAdmissionPolicy -s templates/vm-policy.yaml"
+        ))
+    }
+
+    fn apply_template(&self, arguments: &str) -> Result<()> {
+        let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/chart");
+        let mut helm = Command::new("helm");
+        helm.args(["template", "-n", "quorate"]).args(arguments.split(' ')).arg(chart);
+        self.apply(&output_of(&mut helm)?).map(drop)
     }
 
     /// The kubeconfig of `admin` or `controller`.

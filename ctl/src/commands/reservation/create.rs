@@ -158,7 +158,7 @@ fn warn_about_vm_name(name: &str) {
         ));
     } else if Identity::of(&format!("{name}-xxxxx"), None).origin == Origin::CutName {
         print_note(
-            "warning: this cannot fit a virtual machine, whose name may have at most 42 characters",
+            "note: a virtual machine whose name has more than 42 characters fits this only with the admission policy",
         );
     }
 }

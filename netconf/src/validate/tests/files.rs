@@ -21,8 +21,8 @@ spec:
 
 /// Text, and exit code.
 fn shown(bytes: &[u8]) -> (String, u8) {
-    let answer =
-        Options { file: "f".to_owned(), json: false, strict: false, pod: None }.judge(bytes);
+    let answer = Options { file: "f".to_owned(), json: false, strict: false, ..Options::default() }
+        .judge(bytes);
     (answer.stdout + &answer.stderr, answer.code)
 }
 

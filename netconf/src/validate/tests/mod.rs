@@ -8,7 +8,8 @@ mod pods;
 mod profiles;
 
 fn judge(file: &str, json: bool, strict: bool) -> Answer {
-    Options { file: "net.yaml".to_owned(), json, strict, pod: None }.judge(file.as_bytes())
+    Options { file: "net.yaml".to_owned(), json, strict, ..Options::default() }
+        .judge(file.as_bytes())
 }
 
 fn text(file: &str) -> (String, u8) {
@@ -246,7 +247,7 @@ fn arguments_are_read_in_any_order() {
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         Options::parse(&arguments)
     };
-    let all = Options { file: "f".to_owned(), json: true, strict: true, pod: None };
+    let all = Options { file: "f".to_owned(), json: true, strict: true, ..Options::default() };
     assert_eq!(parse(&["-o", "json", "f", "--strict"]), Ok(Some(all.clone())));
     assert_eq!(parse(&["f", "--strict", "--output=json"]), Ok(Some(all)));
     assert_eq!(parse(&["f", "-h"]), Ok(None));
@@ -269,7 +270,8 @@ fn arguments_are_read_in_any_order() {
 fn no_file_makes_it_panic() {
     let mut planned = 0;
     for bytes in crate::mutations::of(DEFINITIONS).take(3_000) {
-        let options = Options { file: "f".to_owned(), json: true, strict: false, pod: None };
+        let options =
+            Options { file: "f".to_owned(), json: true, strict: false, ..Options::default() };
         planned += usize::from(options.judge(&bytes).stdout.contains("\"plan\": {"));
     }
     assert!(planned > 300, "too few of the files are read at all: {planned}");

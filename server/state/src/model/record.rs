@@ -390,7 +390,7 @@ impl Waiter {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     /// No pod is known to need it. It waits for no pod, or for a numbered name that has never returned, as that
-    /// of a batch job. Or a launcher pod only kept it, and had it on no interface.
+    /// of a batch job. Or it was spare.
     #[default]
     Unproven = 0,
     /// It waits for a numbered name that has returned before.

@@ -12,8 +12,8 @@ use crate::index::pools::PoolEntry;
 use crate::index::space::{FamilyIndex, Space};
 use crate::index::state::State;
 use crate::model::number::{Family, Span, number};
-use crate::model::record::{Allocation, AskedRange};
-use crate::model::types::PoolKey;
+use crate::model::record::{Allocation, AskedRange, Rank};
+use crate::model::types::{ClusterTime, PoolKey};
 
 /// Most addresses of a block among which an owner of a past time is searched.
 const SAMPLED: usize = 32;
@@ -25,9 +25,9 @@ pub struct PoolUsage {
     pub capacity: u128,
     /// Those with one or more owners.
     pub used: u64,
-    /// Those that cool down and are not reserved.
+    /// Those that cool down, and that a full pool would give away.
     pub cooling: u64,
-    /// Those that are reserved and have no owner.
+    /// Those that are reserved and have no owner, or that wait for their pod even in a full pool.
     pub reserved: u128,
     /// All others.
     pub free: u128,
@@ -98,7 +98,7 @@ impl State {
         let empty = Space::default();
         let index = self.spaces.get(space).unwrap_or(&empty).family_index(span.family);
         let usable = self.capacity_spans(index, span, exclude);
-        Measure { index, usable: Vec::new(), parent: None }
+        Measure { index, usable: Vec::new(), parent: None, keeps_waits: self.has_version_5() }
             .divide(&usable, &Taken::of(index, &usable))
     }
 
@@ -189,6 +189,8 @@ struct Measure<'a> {
     usable: Vec<Span>,
     /// Set for a parent. Of `usable`, only the indexes that its subnets hand out are capacity.
     parent: Option<Division<'a>>,
+    /// A full pool gives away only the cooling addresses of the lowest rank.
+    keeps_waits: bool,
 }
 
 impl<'a> Measure<'a> {
@@ -198,7 +200,7 @@ impl<'a> Measure<'a> {
             Some(_) => entry.parts(),
             None => state.capacity_spans(index, entry.span, &state.exclusions_of(entry)),
         };
-        Measure { index, usable, parent }
+        Measure { index, usable, parent, keeps_waits: state.has_version_5() }
     }
 
     /// The usage of one block.
@@ -218,6 +220,9 @@ impl<'a> Measure<'a> {
                 let large = Taken {
                     owned: counted.allocated.saturating_sub(small.owned),
                     cooling: (counted.cooling.len() as u64).saturating_sub(small.cooling),
+                    ranked: (counted.cooling.range((Rank::Returned, ClusterTime(0), 0)..).count()
+                        as u64)
+                        .saturating_sub(small.ranked),
                 };
                 if is_small { (small, large) } else { (large, small) }
             }
@@ -236,6 +241,10 @@ impl<'a> Measure<'a> {
         let reserved = size(&kept).saturating_sub(of_kept.owned.into());
         let (used, cooling) = (inside.owned, inside.cooling.saturating_sub(of_kept.cooling));
         let free = capacity.saturating_sub(reserved).saturating_sub((used + cooling).into());
+        let waiting =
+            if self.keeps_waits { inside.ranked.saturating_sub(of_kept.ranked) } else { 0 };
+        let (cooling, reserved) =
+            (cooling.saturating_sub(waiting), reserved.saturating_add(waiting.into()));
         PoolUsage { capacity, used, cooling, reserved, free, outside: 0 }
     }
 }
@@ -244,14 +253,22 @@ impl<'a> Measure<'a> {
 struct Taken {
     owned: u64,
     cooling: u64,
+    /// Those of the cooling ones whose rank is not the lowest.
+    ranked: u64,
 }
 
 impl Taken {
     fn of(index: &FamilyIndex, parts: &[Span]) -> Taken {
-        let cooling = |part: &Span| index.cooling.range(part.first..=part.last).count() as u64;
-        let cooling = parts.iter().map(cooling).sum();
+        let all = parts.iter().flat_map(|part| index.cooling.range(part.first..=part.last));
+        let (cooling, ranked) = all.fold((0, 0), |(cooling, ranked), (_, it)| {
+            (cooling + 1, ranked + u64::from(it.rank > Rank::Unproven))
+        });
         let taken: u128 = parts.iter().map(|part| index.taken.covered(part.first, part.last)).sum();
-        Taken { owned: u64::try_from(taken).unwrap_or(u64::MAX).saturating_sub(cooling), cooling }
+        Taken {
+            owned: u64::try_from(taken).unwrap_or(u64::MAX).saturating_sub(cooling),
+            cooling,
+            ranked,
+        }
     }
 }
 

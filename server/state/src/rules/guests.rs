@@ -187,7 +187,10 @@ impl Apply<'_> {
         launchers.others.retain(|other| self.state.certainty(other) > Certainty::Awaited);
         // Limits do not count: the guest takes its address along to another rack.
         let is_near = |held: &Assigned| self.state.is_asked_for(request, held);
-        for held in launchers.to_keep(&new.attachment, is_near) {
+        for mut held in launchers.to_keep(&new.attachment, is_near) {
+            if self.state.is_vm_start(request) {
+                held.kept = Some(Kept::Spare);
+            }
             let is_in_use = || launchers.others.iter().any(|it| self.state.is_in_use_by(it, &held));
             if has_room(new, &held) && (self.state.may_keep(new, &held) || is_in_use()) {
                 new.addresses.push(held);
@@ -328,6 +331,11 @@ fn as_kept(owner: &Allocation, held: &Assigned) -> Assigned {
     let is_target = owner.kept().any(|one| one.kept == Some(Kept::Guest) && is_near(one, held));
     let why = held.kept.unwrap_or(if is_target { Kept::Spare } else { Kept::Guest });
     kept(held.address, held.pool.clone(), why)
+}
+
+/// Whether the guest of a launcher pod is taken to use one of its addresses.
+pub(crate) fn is_of_guest(owner: &Allocation, held: &Assigned) -> bool {
+    as_kept(owner, held).kept == Some(Kept::Guest)
 }
 
 /// Whether an allocation lacks an address, and can keep one more.

@@ -28,6 +28,11 @@ impl State {
         self.identity(pod).and_then(|_| Vm::of(attachment, pod))
     }
 
+    /// Whether a request is known to be for a launcher pod that is not the target of a migration.
+    pub(crate) fn is_vm_start(&self, request: &Allocate) -> bool {
+        request.vm_start && self.has_version_5()
+    }
+
     /// Whether the addresses of a pod wait for it only because its name ends in a number.
     pub(crate) fn is_numbered(&self, pod: &Pod) -> bool {
         self.identity(pod).is_some_and(|identity| identity.origin == Origin::Numbered)

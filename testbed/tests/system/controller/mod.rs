@@ -10,4 +10,5 @@ mod site;
 mod stranded;
 mod subnets;
 mod switched_off;
+mod vm_policy;
 mod workloads;

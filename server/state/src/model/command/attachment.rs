@@ -32,6 +32,8 @@ pub struct Allocate {
     pub replaces: Option<String>,
     /// A launcher pod gets the addresses of another launcher pod of its virtual machine.
     pub live_migration: bool,
+    /// The guest boots in this launcher pod. So any other launcher pod is left from an earlier start.
+    pub vm_start: bool,
     /// Routers that the plugin's configuration names outside its ranges.
     pub routers: Vec<IpAddr>,
     /// The first address of a network without a gateway is a router too: the node's bridge has it.

@@ -224,7 +224,8 @@ impl<'s, 'a> Search<'s, 'a> {
             let is_same_pod = !pod.uid.is_empty() && owner.pod.uid == pod.uid;
             !is_same_pod
                 && !is_same_container(&owner.attachment, attachment)
-                && !self.state.is_same_vm(attachment, pod, owner)
+                && (self.state.is_vm_start(self.request)
+                    || !self.state.is_same_vm(attachment, pod, owner))
         };
         let in_use = |choice: &'a Choice| {
             let (space, index) =
@@ -258,6 +259,11 @@ impl<'s, 'a> Search<'s, 'a> {
         let (choice, number) = waiting
             .filter(is_reserved)
             .or_else(|| self.reserved(choices))
+            .or_else(|| {
+                self.state
+                    .is_vm_start(self.request)
+                    .then(|| self.kept(choices, Kept::Guest).or(waiting))?
+            })
             .or_else(|| self.kept(choices, Kept::Spare))
             .or(waiting)
             .or_else(|| self.released_by_requester(choices))
@@ -299,7 +305,8 @@ impl<'s, 'a> Search<'s, 'a> {
         let identity = self.identity.as_ref()?;
         // After an earlier migration the guest uses the address that waits. A target pod that got it
         // could reset the guest's connections, which this network has not agreed to.
-        if !live_migration && self.state.launchers(attachment, pod).next().is_some() {
+        let may_have_it = *live_migration || self.state.is_vm_start(self.request);
+        if !may_have_it && self.state.launchers(attachment, pod).next().is_some() {
             return None;
         }
         let newest = choices.iter().filter_map(|choice| {

@@ -16,6 +16,7 @@ use crate::model::record::{Allocation, Assigned, Cooling, Rank, Waiter};
 use crate::model::replay::Old;
 use crate::model::types::{AddressKey, AttachmentKey, ClusterTime, Pod, PoolKey};
 use crate::rules::apply::Apply;
+use crate::rules::guests::is_of_guest;
 
 /// Shortest cool-down in milliseconds of cluster time. If no other address is free, one that was
 /// released this long ago is assigned before its pool's cool-down is over. Not earlier: the main
@@ -40,16 +41,22 @@ impl Apply<'_> {
         }
     }
 
-    /// Lets an address cool down that was just released. One that was only kept waits for no pod: a
-    /// virtual machine starts again with the address of its last launcher pod. But in a recovery,
-    /// that machine may have a launcher pod which is not known yet.
+    /// Lets an address cool down that was just released. Of a launcher pod, only the address for the next start waits. But in a
+    /// recovery, its virtual machine may have a launcher pod which is not known yet.
     pub(crate) fn cool_down(&mut self, held: &Assigned, owner: &Allocation, may_be_used: bool) {
         let (space, address) = (held.pool.space.as_str(), held.address.addr());
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
-        let identity = identity.filter(|_| held.kept.is_none() || self.state.is_recovering());
-        let rank = match (&identity, held.kept) {
-            (Some(_), None) => self.state.rank(owner),
-            _ => Rank::Unproven,
+        let is_for_next_start = match self.state.has_version_5() {
+            true => {
+                owner.kept().next().is_none() && held.kept.is_none() || is_of_guest(owner, held)
+            }
+            false => held.kept.is_none(),
+        };
+        let identity = identity.filter(|_| is_for_next_start || self.state.is_recovering());
+        let rank = if identity.is_some() && is_for_next_start {
+            self.state.rank(owner)
+        } else {
+            Rank::Unproven
         };
         let cool_down_ms = rank.lasts_ms(self.state.record_life_ms(
             space,

@@ -325,7 +325,7 @@ impl Model {
             (ask.pod.uid.is_empty() || pod.uid != ask.pod.uid)
                 && (&key.node, &key.container_id)
                     != (&ask.attachment.node, &ask.attachment.container_id)
-                && !are_one_vm((&ask.attachment, &ask.pod), (key, pod))
+                && (self.is_start(ask) || !are_one_vm((&ask.attachment, &ask.pod), (key, pod)))
         };
         let in_use = request.find(slot, |space, address| {
             self.is_reserved_for(ask, space, address)
@@ -399,6 +399,11 @@ impl Model {
         waiting
             .filter(is_reserved)
             .or_else(|| self.pick_reserved(request, slot))
+            .or_else(|| {
+                self.pick_kept(request, slot, Kept::Guest)
+                    .or(waiting)
+                    .filter(|_| self.is_start(request.ask))
+            })
             .or_else(|| self.pick_kept(request, slot, Kept::Spare))
             .or(waiting)
             .or_else(|| self.pick_own(request, slot))
@@ -427,7 +432,10 @@ impl Model {
         let ask = request.ask;
         let identity = returns_as(&ask.pod)?;
         let launchers = self.launchers(&ask.attachment, &ask.pod);
-        if !ask.live_migration && launchers.iter().any(|key| is_namesake(key, &ask.attachment)) {
+        if !ask.live_migration
+            && !self.is_start(ask)
+            && launchers.iter().any(|key| is_namesake(key, &ask.attachment))
+        {
             return None;
         }
         let times: BTreeSet<u64> = self.resting.values().map(|rest| rest.released).collect();

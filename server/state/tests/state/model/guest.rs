@@ -40,7 +40,7 @@ impl Given {
 impl Holding {
     /// One of its addresses as another launcher pod keeps it. Its own one was given for a migration
     /// if it keeps that of the guest beside it.
-    fn as_kept(&self, given: &Given) -> Given {
+    pub(super) fn as_kept(&self, given: &Given) -> Given {
         let is_spare =
             self.given.iter().any(|one| one.kept == Some(Kept::Guest) && one.is_near(given));
         let kept = given.kept.or(Some(if is_spare { Kept::Spare } else { Kept::Guest }));
@@ -49,6 +49,10 @@ impl Holding {
 }
 
 impl Model {
+    pub(super) fn is_start(&self, ask: &Allocate) -> bool {
+        ask.vm_start && self.version >= 5
+    }
+
     /// The attachments of the other launcher pods, the last one changed first.
     pub(super) fn other_pods(&self, of: &AttachmentKey, pod: &Pod) -> Vec<&AttachmentKey> {
         let mut all = self.launchers(of, pod);
@@ -125,7 +129,8 @@ impl Model {
             }
         }
         all.sort_by_key(|one| one.kept != Some(Kept::Guest));
-        for one in all {
+        for mut one in all {
+            one.kept = one.kept.filter(|_| !self.is_start(ask)).or(Some(Kept::Spare));
             let mut slots = ask.slots.iter().filter(|slot| space_of(ask, slot) == one.pool.space);
             let is_inside = slots.any(|slot| {
                 let mut around = slot

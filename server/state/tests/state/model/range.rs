@@ -190,6 +190,7 @@ impl Model {
                 (owner, _) if !is_inside => usage.outside += u64::from(owner.is_some()),
                 (Some(_), _) => usage.used += 1,
                 (None, Some(_)) => usage.reserved += 1,
+                _ if self.waits_in_full_pool(space, address) => usage.reserved += 1,
                 _ if self.status(space, address) == "cooling" => usage.cooling += 1,
                 _ => usage.free += 1,
             }

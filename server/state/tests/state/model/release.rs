@@ -2,7 +2,7 @@
 
 use quorate_state::command::{Collect, Release};
 use quorate_state::record::Rank;
-use quorate_state::types::{AddressKey, AttachmentKey, Revision, Stamp};
+use quorate_state::types::{AddressKey, AttachmentKey, Kept, Revision, Stamp};
 
 use super::workload::identity_of_one;
 use super::{Expected, FENCE_MS, Holding, Kind, Model, NANOS_A_MS, Resting};
@@ -134,7 +134,10 @@ impl Model {
             {
                 continue;
             }
-            let waits_for = returns_as(&holding.pod).filter(|_| given.kept.is_none());
+            let waits_for = returns_as(&holding.pod).filter(|_| match self.version {
+                5.. => holding.as_kept(given).kept == Some(Kept::Guest),
+                _ => given.kept.is_none(),
+            });
             let rank = match holding.pod.name.as_str() {
                 _ if waits_for.is_none() => Rank::Unproven,
                 _ if identity_of_one(&holding.pod)

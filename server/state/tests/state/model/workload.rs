@@ -19,6 +19,11 @@ impl Resting {
 }
 
 impl Model {
+    pub(super) fn waits_in_full_pool(&self, space: &str, address: std::net::IpAddr) -> bool {
+        let rest = self.resting.get(&(space.to_owned(), address));
+        self.version >= 5 && rest.is_some_and(|it| it.rank > Rank::Unproven)
+    }
+
     pub(super) fn set_workloads(
         &mut self,
         (existing, deleted): (&[String], &[String]),

@@ -140,6 +140,7 @@ fn allocate(ask: &Allocate) -> v1::AllocateRequest {
         is_in_ledger: false,
         exclude: texts(&ask.exclude),
         name_servers: texts(&ask.name_servers),
+        vm_start: ask.vm_start,
         among: Vec::from_iter(
             ask.among.iter().map(|(first, last)| v1::Among {
                 first: first.to_string(),

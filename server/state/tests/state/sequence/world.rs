@@ -264,6 +264,7 @@ impl World {
             boot_id: boot(self.now(&ask.who.key().node.name, ask.stamp)),
             machine_id: machine(ask.machine),
             live_migration: ask.machine != 3,
+            vm_start: ask.who.container.is_multiple_of(2) && ask.who.node % 2 == 1,
             bridge_is_gateway: ask.machine == 2,
             // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
