@@ -4,7 +4,7 @@
 //! functions when they are read back, so a command that was accepted can always be applied.
 //!
 //! - [`parse`]: strings and addresses, with their limits.
-//! - [`command`]: requests to commands of the state machine.
+//! - [`command`]: requests to commands of the state machine; `waits`: those about waiting addresses.
 //! - [`identity`]: pod names in reservations.
 //! - [`batch`]: the payload of log entries.
 //! - [`declare`]: declared pools and their diff.
@@ -35,5 +35,6 @@ pub mod record;
 pub mod refusal;
 pub mod usage;
 pub mod view;
+mod waits;
 
 pub use parse::Malformed;

@@ -1,5 +1,7 @@
 //! Picks the addresses for a request. Changes nothing; the caller assigns them.
 
+mod rights;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,16 +12,15 @@ use crate::index::cidrs::CoolingKey;
 use crate::index::hold::Hold;
 use crate::index::intervals::Intervals;
 use crate::index::lookup::PoolCounters;
-use crate::index::packed::Packed;
 use crate::index::space::FamilyIndex;
 use crate::index::state::State;
 use crate::model::command::Allocate;
 use crate::model::number::{Family, Span, number};
 use crate::model::outcome::Refusal;
-use crate::model::record::{Allocation, Rank, Reservation};
+use crate::model::record::{Rank, Reservation};
 use crate::model::types::{ClusterTime, Kept, Order, PoolKey};
 use crate::rules::allocate::choice::{Choice, Pick, own_gateways};
-use crate::rules::guests::{Launchers, is_same_container};
+use crate::rules::guests::Launchers;
 use crate::rules::recovery::adds as recovery;
 use crate::rules::release::cooling::FORCED_REUSE_AFTER_MS;
 
@@ -198,55 +199,6 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         let waits = self.rank_for_another(index, number(address)).is_some();
         self.state.hold(&choice.pool.space, address).filter(|_| waits)
-    }
-
-    /// The rank of an address that waits for another pod. A reservation for this pod overrules that.
-    fn rank_for_another(&self, index: &FamilyIndex, number: u128) -> Option<Rank> {
-        let cooling = index.cooling.get(&number).filter(|it| it.until > self.now)?;
-        let waiter = self.state.waits_for(cooling).filter(|_| self.state.has_version_5())?;
-        let is_ours = self.identity.as_deref() == Some(waiter)
-            || index.reservation_over(number).is_some_and(|it| self.is_ours(it));
-        (!is_ours).then_some(cooling.rank)
-    }
-
-    /// Whether the pod gets the addresses of a reservation if it names them.
-    fn may_name(&self, reservation: &Reservation) -> bool {
-        let Allocate { attachment, pod, .. } = self.request;
-        let pattern = reservation.spec.identity.as_deref();
-        pattern.is_some_and(|it| self.state.fits_pattern(it, attachment, pod))
-    }
-
-    /// Refuses a pod whose reserved address another pod has, unless a further one is there for it. The target of a migration
-    /// must start beside its source.
-    fn check_reserved(&self, choices: &'a [Choice]) -> Result<(), Refusal> {
-        let Allocate { attachment, pod, .. } = self.request;
-        let is_another = |owner: &Arc<Allocation>| {
-            let is_same_pod = !pod.uid.is_empty() && owner.pod.uid == pod.uid;
-            !is_same_pod
-                && !is_same_container(&owner.attachment, attachment)
-                && (self.state.is_vm_start(self.request)
-                    || !self.state.is_same_vm(attachment, pod, owner))
-        };
-        let in_use = |choice: &'a Choice| {
-            let (space, index) =
-                (self.state.spaces.get(&choice.pool.space)?, self.family_index(choice)?);
-            let own = self.names.iter().flat_map(|name| space.reservations_of(name));
-            let lowest_in_use = own.filter_map(|it| part_of(choice, it)).filter_map(|part| {
-                index.owners.range(part.first..=part.last).find_map(|(number, owner)| {
-                    let owner = Some(Packed::unpack(owner)).filter(is_another)?;
-                    self.allows(choice, number).then_some((number, owner))
-                })
-            });
-            let (number, owner) = lowest_in_use.min_by_key(|(number, _)| *number)?;
-            let address = choice.span.family.address(number);
-            Some(Refusal::ReservedInUse { address, holder: owner.attachment.to_string() })
-        };
-        let refusal = choices.iter().filter(|_| self.state.has_version_5()).find_map(in_use);
-        refusal.filter(|_| self.reserved(choices).is_none()).map_or(Ok(()), Err)
-    }
-
-    pub(crate) fn is_ours(&self, reservation: &Reservation) -> bool {
-        reservation.spec.identity.as_ref().is_some_and(|identity| self.names.contains(identity))
     }
 
     /// Picks the best available address of these choices.
@@ -600,60 +552,4 @@ pub(crate) fn describe_ranges(choices: &[&Choice], wanted: IpAddr) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::command::At;
-    use crate::model::command::{Command, InlineRange, PoolChoice, Slot};
-    use crate::model::types::Stamp;
-    use crate::rules::allocate::fit::resolve;
-
-    const TAKEN: u64 = 100_000;
-
-    fn request(container: u64, slots: usize, exclude: &[&str]) -> Allocate {
-        let range = InlineRange {
-            exclude: exclude.iter().map(|net| net.parse().unwrap()).collect(),
-            ..InlineRange::of("fd00::/64".parse().unwrap())
-        };
-        let slot = Slot { choices: vec![PoolChoice::Inline(range)], ..Slot::default() };
-        let mut request = Allocate {
-            stamp: Stamp { epoch: 1, boot_ns: 1 },
-            space: "default".into(),
-            slots: vec![slot; slots],
-            ..Allocate::default()
-        };
-        request.attachment.container_id = container.to_string();
-        request
-    }
-
-    /// The lowest free address for a request, and the number of intervals that the search skipped.
-    fn lowest(state: &State, request: &Allocate) -> (IpAddr, usize) {
-        let slots = resolve(state, request, state.clock()).unwrap();
-        let choice = &slots[0][0];
-        let search = Search::new(state, request, &slots, state.clock());
-        let found = search.next_free(choice, choice.span.first, choice.span.last);
-        (choice.span.family.address(found.number.unwrap()), found.jumps)
-    }
-
-    #[test]
-    fn the_search_skips_taken_intervals_instead_of_testing_each_address() {
-        let mut state = State::new();
-        // Requested by address: a slow search then fails the assertions below instead of hanging
-        // here.
-        for container in 0..TAKEN / 16 {
-            let mut request = request(container, 16, &[]);
-            let first = (0xfd00u128 << 112) + u128::from(container) * 16 + 1;
-            request.requested = (first..first + 16).map(|n| Family::V6.address(n)).collect();
-            let command = Command::Allocate(Box::new(request));
-            state.apply(&command, At::default()).0.unwrap();
-        }
-        let next: IpAddr = "fd00::1:86a1".parse().unwrap();
-        assert_eq!(lowest(&state, &request(0, 1, &[])), (next, 1));
-        // Exclusions inside the taken interval, next to it, and far away.
-        let exclude = ["fd00::10/124", "fd00::1:86a1/128", "fd00::1:86a2/127", "fd00:0:0:0:1::/80"];
-        let next: IpAddr = "fd00::1:86a4".parse().unwrap();
-        assert_eq!(lowest(&state, &request(0, 1, &exclude)), (next, 2));
-        // Half of all addresses: the search skips them in one step.
-        let next: IpAddr = "fd00:0:0:0:8000::".parse().unwrap();
-        assert_eq!(lowest(&state, &request(0, 1, &["fd00::/65"])), (next, 2));
-    }
-}
+mod tests;
