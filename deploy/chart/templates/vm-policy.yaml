@@ -7,6 +7,7 @@
 {{- if and $api (not .Values.agent.uninstall) }}
 # KubeVirt writes the network annotation of a launcher pod itself, and the plugin sees little else of the pod. So this adds
 # the VM's whole name, whether it starts, and the addresses that its owner has chosen. Other plugins ignore these keys.
+# KubeVirt removes them again once the pod runs, which does no harm: only the ADD needs them.
 apiVersion: {{ $api }}
 kind: MutatingAdmissionPolicy
 metadata:

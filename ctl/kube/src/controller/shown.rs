@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Api, ResourceExt as _};
 use quorate_ctl_core::error::Result;
-use quorate_proto::identity::{Identity, is_pod_name};
+use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, is_cut, is_pod_name};
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_proto::v1;
 use serde_json::Value;
@@ -18,6 +18,8 @@ use crate::Kubernetes;
 const NETWORKS: &str = "k8s.v1.cni.cncf.io/networks";
 /// What Multus has given it.
 const NETWORK_STATUS: &str = "k8s.v1.cni.cncf.io/network-status";
+/// The whole name of a launcher pod's VM.
+const VM_NAME: &str = "kubevirt.io/domain";
 /// The name of DRANET's driver.
 const DRANET: &str = "dra.net";
 /// Most addresses that count for one pod or claim, so that a forged list cannot fill a pool.
@@ -115,9 +117,12 @@ fn owners_in(pod: &Pod, network: &Value, requests: &[Value]) -> Vec<v1::ShownOwn
     let is_name = |text: &&str| text.len() <= MAX_NAME_BYTES && is_pod_name(text);
     let short_name = network["name"].as_str().and_then(|it| it.rsplit('/').next());
     let request = requests.iter().find(|it| it["name"].as_str() == short_name);
-    let identity = request.and_then(|it| it["cni-args"]["identity"].as_str());
-    let identity = identity.filter(|it| it.is_empty() || is_name(it));
     let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+    // KubeVirt removes the policy's `cni-args` from a pod that runs.
+    let vm = pod.annotations().get(VM_NAME).filter(|_| is_cut(&name));
+    let of_vm = vm.map(|vm| format!("{LAUNCHER_PREFIX}{vm}"));
+    let identity = of_vm.as_deref().or_else(|| request?["cni-args"]["identity"].as_str());
+    let identity = identity.filter(|it| it.is_empty() || is_name(it));
     let ifname = network["interface"].as_str().filter(is_name);
     let Some(ifname) = ifname.filter(|_| Identity::of(&name, identity).returns()) else {
         return Vec::new();
@@ -216,7 +221,9 @@ mod tests {
     #[test]
     fn an_address_comes_with_its_pod_if_that_returns() {
         let with_identity = r#"[{"name": "blue", "cni-args": {"identity": "mail"}}]"#;
+        let cut = format!("virt-launcher-{}x7k2p", "a".repeat(44));
         for (name, networks, interface, expected) in [
+            (cut.as_str(), "blue", "net1", Some(Some("virt-launcher-whole-name".to_owned()))),
             ("db-0", "blue", "net1", Some(None)),
             ("db-0", "blue", "not a name", None),
             ("web-x7k2p", "blue", "net1", None),
@@ -226,6 +233,7 @@ mod tests {
                 json!([{"name": "shop/blue", "interface": interface, "ips": ["10.1.0.1"]}]);
             let mut pod = running(networks, &status.to_string());
             pod.metadata.name = Some(name.to_owned());
+            pod.annotations_mut().insert(VM_NAME.into(), "whole-name".into());
             let owner = of_pod(&pod).owners.pop();
             assert_eq!(owner.map(|it| it.pod.unwrap().identity), expected, "{name} {interface}");
         }

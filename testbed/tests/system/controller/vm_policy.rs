@@ -17,7 +17,7 @@ async fn arguments(api: &ApiServer, label: &str, chosen: Option<&str>) -> Result
         annotations["network.kubevirt.io/addresses"] = json!(chosen);
     }
     let metadata = json!({"generateName": format!("virt-launcher-{NAME}-"), "annotations": annotations,
-        "labels": {"kubevirt.io": "virt-launcher", label: "7"}});
+        "labels": {"kubevirt.io": "virt-launcher", "vm.kubevirt.io/name": NAME, label: "7"}});
     let pod = json!({"metadata": metadata, "spec": {"containers": [{"name": "compute", "image": "launcher"}]}});
     let stored = api.send("POST", "/api/v1/namespaces/default/pods?dryRun=All", &pod).await?;
     let text = stored["metadata"]["annotations"][NETWORKS].as_str().context("no networks")?;
