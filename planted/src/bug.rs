@@ -37,6 +37,14 @@ pub enum Bug {
     IgnoresNumberedPods,
     /// An address waits for its identity only during the cool-down.
     WaitsBriefly,
+    /// A pod can ask for an address that waits for another.
+    GivesWaitingAddress,
+    /// The address of a launcher pod whose name was cut does not wait, although its guest may have migrated.
+    ForgetsUnknownGuest,
+    /// After a migration, the address of the last launcher pod waits for the virtual machine, and not that of the guest.
+    WaitsWithSpare,
+    /// A settings backup lacks the waits of workloads.
+    ForgetsWaits,
     /// A pod takes the address that an older pod of its name still has.
     MovesByName,
     /// The target pod of a migration gets an address of its own.

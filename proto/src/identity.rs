@@ -96,6 +96,13 @@ pub fn describe_workload(workload: &str) -> String {
     }
 }
 
+/// The launcher pods for which the address of `CLUSTER/NAMESPACE/POD` waits, if that pod's name was cut.
+pub fn describe_cut_name(identity: &str) -> String {
+    let mut parts = identity.rsplit('/');
+    let (pod, namespace) = parts.next().zip(parts.next()).unwrap_or_default();
+    format!("the last pod {namespace}/{}*", cut_name(pod).unwrap_or(pod))
+}
+
 /// Whether the identity of a reservation stands for many pods: `*`, `NAMESPACE/*` or `CLUSTER/NAMESPACE/*`. These get its
 /// addresses only by naming them.
 pub fn is_pattern(identity: &str) -> bool {
@@ -104,7 +111,13 @@ pub fn is_pattern(identity: &str) -> bool {
 
 /// Whether this is the name of a launcher pod that Kubernetes may have cut.
 pub fn is_cut(pod: &str) -> bool {
-    pod.starts_with(LAUNCHER_PREFIX) && pod.len() >= CUT_AT
+    cut_name(pod).is_some()
+}
+
+/// Such a name without its random end. Several virtual machines can have the same.
+pub fn cut_name(pod: &str) -> Option<&str> {
+    let is_cut = pod.starts_with(LAUNCHER_PREFIX) && pod.len() >= CUT_AT;
+    pod.get(..CUT_AT - RANDOM_END).filter(|_| is_cut)
 }
 
 /// Whether a pod could have this name, if it is not too long: parts of `a-z`, `0-9` and `-` with dots

@@ -302,7 +302,7 @@ pub enum AfterLoss {
 pub enum LostAddress {
     /// This node has lost its addresses, although its agent was calling all the time.
     HeardNodeReleased(String),
-    /// This pod has another address than its predecessor on the node that is off.
+    /// This pod has another address than its predecessor.
     OtherAddress(String),
     /// Another pod has got the address that waited for this one, although its workload exists.
     Taken(String),

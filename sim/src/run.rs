@@ -116,9 +116,10 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
         return cluster.lose_disks_repeatedly().await;
     }
     if cluster.plan().healings > 0 {
+        let stopped = Box::pin(cluster.stop_workloads()).await?;
         Box::pin(cluster.heal_repeatedly()).await?;
         Box::pin(cluster.taint_nodes()).await?;
-        return Box::pin(cluster.stop_workloads()).await;
+        return Box::pin(cluster.want_addresses_of(stopped)).await;
     }
     cluster.make_pools().await?;
     // The agents' time to connect to a new cluster would take a good part of the load.

@@ -136,6 +136,7 @@ fn owner(owner: &v1::Allocation, kept: Option<KeptAddress>) -> Html {
 fn facts(space: &str, found: &v1::GetAddressResponse) -> Html {
     html! {
         @if !found.identity.is_empty() { dt { "Stays with" } dd { (Text(&found.identity)) } }
+        @if !found.workload.is_empty() { dt { "Workload" } dd { (Text(&found.workload)) } }
         @if let Some(rest) = &found.rest {
             @if rest.workload.is_empty() { dt { "Free in" } dd { (roughly(rest.left_ms)) } }
             @else { dt { "Waits until" } dd { (Text(&rest.workload)) " is deleted" } }

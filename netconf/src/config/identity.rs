@@ -59,7 +59,7 @@ pub(super) fn read(
     })
 }
 
-/// The warning if the address of a guest is not safe in a migration, or `liveMigration` cannot work. The name of the pod
+/// The warning if a virtual machine cannot keep its address, or `liveMigration` cannot work. The name of the pod
 /// is empty if it is unknown.
 pub(super) fn migration_warning(pod: &str, identity: &Configured, shares: bool) -> Option<Remark> {
     let identity = identity.of(pod);
@@ -72,7 +72,7 @@ pub(super) fn migration_warning(pod: &str, identity: &Configured, shares: bool) 
         return (shares && may_migrate).then(|| Remark::warning("ipam.liveMigration", text));
     }
     let text = "is missing for this virtual machine, whose name has more than 42 characters: install the chart's \
-        admission policy, or another pod can get its address after a migration";
+        admission policy, so that it keeps its address";
     (origin == Origin::CutName && !is_known).then(|| Remark::warning("args.cni.identity", text))
 }
 

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use quorate_proto::identity::describe_workload;
 use quorate_proto::v1;
 use quorate_state::record::Allocation;
 use quorate_state::search::{Filter, Hit, SortBy, Wanted};
@@ -32,16 +33,17 @@ pub(crate) fn describe(
                 let others = state.owners_of(space, address).skip(1).take(MAX_SHARED_WITH);
                 found.shared_with = others.map(|other| view::allocation(&other.unpack())).collect();
                 found.identity = identity_of(state, &allocation);
+                found.workload = workload_of(state, &allocation);
                 found.allocation = Some(view::allocation(&allocation));
                 found.set_state(v1::AddressState::Allocated);
             }
             Hold::Cooling(cooling) => {
-                found.rest = Some(view::rest(&cooling, now));
+                found.rest = Some(view::rest(state, &cooling, now));
                 found.set_state(v1::AddressState::Cooling);
             }
             Hold::Waiting { cooling, identity } => {
                 found.identity = identity;
-                found.rest = Some(view::rest(&cooling, now));
+                found.rest = Some(view::rest(state, &cooling, now));
                 found.set_state(v1::AddressState::Cooling);
             }
             Hold::Reserved(_) | Hold::Conflict(_) => found.set_state(v1::AddressState::Reserved),
@@ -61,6 +63,10 @@ pub(crate) fn describe(
 
 fn identity_of(state: &State, allocation: &Allocation) -> String {
     state.returning_identity(&allocation.attachment, &allocation.pod).unwrap_or_default()
+}
+
+fn workload_of(state: &State, allocation: &Allocation) -> String {
+    state.workload(allocation).as_deref().map(describe_workload).unwrap_or_default()
 }
 
 /// The addresses that a request asks for.
@@ -141,12 +147,13 @@ pub(crate) fn line(
             }
             line.allocation = Some(view::allocation(&allocation));
             line.identity = identity_of(state, &allocation);
+            line.workload = workload_of(state, &allocation);
             line.shared = state.is_shared(space, address);
             line.only_in_backup = state.certainty(&allocation) <= Certainty::InBackup;
         }
         Hit::Cooling(cooling) => {
             line.identity = state.waits_for(cooling).unwrap_or_default().to_owned();
-            line.rest = Some(view::rest(cooling, now));
+            line.rest = Some(view::rest(state, cooling, now));
         }
         Hit::Free(pool) => line.pool.clone_from(pool),
     }

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use quorate_proto::identity::{describe_workload, workload_of};
+use quorate_proto::identity::{describe_cut_name, describe_workload, workload_of};
 use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec, Retirements};
 use quorate_state::outcome::{AddressSource, Event, EventKind};
@@ -129,7 +129,7 @@ pub fn allocation(allocation: &Allocation) -> v1::Allocation {
 }
 
 /// The rest of an address at the time `now`.
-pub fn rest(cooling: &Cooling, now: ClusterTime) -> v1::Rest {
+pub fn rest(state: &State, cooling: &Cooling, now: ClusterTime) -> v1::Rest {
     let ms = |from: ClusterTime, to: ClusterTime| to.0.saturating_sub(from.0) / 1_000_000;
     v1::Rest {
         released_by: Some(attachment(&cooling.attachment)),
@@ -137,7 +137,15 @@ pub fn rest(cooling: &Cooling, now: ClusterTime) -> v1::Rest {
         left_ms: ms(now, cooling.until),
         workload: workload_of(cooling.waiter.stored())
             .filter(|_| cooling.rank == Rank::Workload)
-            .map(describe_workload)
+            .map(
+                |it| {
+                    if state.has_workload(it) {
+                        describe_workload(it)
+                    } else {
+                        describe_cut_name(it)
+                    }
+                },
+            )
             .unwrap_or_default(),
     }
 }

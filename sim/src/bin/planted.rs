@@ -53,6 +53,10 @@ fn may_show(bug: Bug, plan: &Plan) -> bool {
         | Bug::SkipsReadyNode
         | Bug::FormsWithMinority
         | Bug::ReleasesHeardNode
+        | Bug::GivesWaitingAddress
+        | Bug::ForgetsUnknownGuest
+        | Bug::WaitsWithSpare
+        | Bug::ForgetsWaits
         | Bug::PassesPredecessor => plan.healings > 0,
         Bug::CountsSilentAsLost
         | Bug::IgnoresOldVoters

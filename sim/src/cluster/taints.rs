@@ -11,6 +11,7 @@ use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::controller_client::ControllerClient;
 use quorate_state::State;
 use quorate_state::types::NodeKey;
+use serde_json::json;
 use tonic::Status;
 
 use super::losses::retry;
@@ -197,6 +198,6 @@ impl Taints<'_> {
 
 /// Starts a pod as a kubelet does: with one sandbox after the other, until an ADD succeeds.
 async fn start(node: &Node, workload: &'static str) -> Result<Pod, GaveUp> {
-    let attempt = async || Pod::try_start(node, POOL, workload, None).await;
+    let attempt = async || Pod::try_start(node, POOL, workload, json!({})).await;
     retry("start a pod", attempt).await
 }

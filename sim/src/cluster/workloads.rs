@@ -1,4 +1,5 @@
-//! The pods of a StatefulSet and of a virtual machine stop and start in a small pool, while other pods want their addresses.
+//! The pods of a StatefulSet and of a virtual machine stop in a small pool before the cluster loses its data. Afterwards,
+//! other pods want their addresses.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::controller_client::ControllerClient;
 use quorate_state::record::{Key, Rank};
 use quorate_state::{FORCED_REUSE_AFTER_MS, Record, State};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::losses::retry;
 use super::operator::{GaveUp, NAME, timed};
@@ -26,11 +27,17 @@ const POOL: &str = "steady";
 /// Each workload with the beginning of its pod's name.
 const WORKLOADS: [(&str, &str); 2] =
     [("steady/db-", "db-0"), ("steady/virt-launcher-erp", "virt-launcher-erp-")];
+/// The cut name of a virtual machine for which no policy speaks.
+const CUT_NAME: &str = "virt-launcher-a-name-that-is-too-long-for-kubernetes-to-k-";
+/// The addresses of the pool.
+const SIZE: usize = 5;
+const ALL: &str = "10.94.0.1-10.94.0.5";
 
 const KEPT: &str = "workloads: their addresses wait in a full pool";
+const RETURNED: &str = "workloads: they start again with their addresses";
 const FREED: &str = "workloads: the addresses of deleted ones come back";
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 2] = [KEPT, FREED];
+pub(crate) const STEPS: [&str; 3] = [KEPT, RETURNED, FREED];
 
 /// A running pod.
 pub(super) struct Pod {
@@ -41,12 +48,12 @@ pub(super) struct Pod {
 }
 
 impl Pod {
-    /// Makes one sandbox. The name of the pool is that of the network and the namespace too.
+    /// Makes one sandbox. The name of the pool is that of the network and the namespace too. `of_pod` has its `cni-args`.
     pub(super) async fn try_start(
         node: &Node,
         pool: &str,
         workload: &'static str,
-        requested: Option<IpAddr>,
+        of_pod: Value,
     ) -> Option<Pod> {
         let uid = format!("{}-{}", node.name(), world::now());
         let end = format!("{:05}", world::now() / 1_000_000 % 100_000);
@@ -61,8 +68,8 @@ impl Pod {
             ifname: "eth0".into(),
         };
         node.start_sandbox(&container, &pod);
-        let config = json!({"ipam": {"pools": [pool]}});
-        let call = CniCall { config, pod, requested, ..CniCall::default() };
+        let config = json!({"ipam": {"pools": [pool]}, "args": {"cni": of_pod}});
+        let call = CniCall { config, pod, ..CniCall::default() };
         let Some(address) =
             node.add(&attachment, call).await.ok().and_then(|mut it| it.pop_first())
         else {
@@ -85,55 +92,99 @@ impl Pod {
     }
 }
 
+/// Workloads whose addresses wait.
+pub struct Stopped {
+    node: Node,
+    /// The first pods of the StatefulSet and of the virtual machine.
+    pods: [Pod; 2],
+    /// The first pod of a virtual machine with a cut name, and the running one that has its guest.
+    unknown: [Pod; 2],
+}
+
+async fn start(node: &Node, workload: &'static str, of_pod: Value) -> Result<Pod, GaveUp> {
+    retry("start a pod", async || Pod::try_start(node, POOL, workload, of_pod.clone()).await).await
+}
+
+async fn start_workloads(node: &Node) -> Result<[Pod; 2], GaveUp> {
+    let replica = start(node, WORKLOADS[0].1, json!({"among": [ALL]})).await?;
+    Ok([replica, start(node, WORKLOADS[1].1, json!({"vmStart": true})).await?])
+}
+
 impl Cluster {
-    /// The controller sees both workloads once, and then pauses until they are deleted.
+    /// The controller sees both workloads once, and then pauses until they are deleted. `None` below cluster version 5.
     ///
     /// # Errors
-    /// A pod does not start, as if batch jobs had filled the pool or a deleted workload had kept its address.
-    pub async fn stop_workloads(&self) -> Result<(), GaveUp> {
+    /// A pod does not start, or its address is not released.
+    pub async fn stop_workloads(&self) -> Result<Option<Stopped>, GaveUp> {
         if !self.leader_knows(State::has_version_5) {
-            return Ok(());
+            return Ok(None);
         }
-        // It has three addresses.
-        let (cidr, last) = ("10.94.0.0/29".into(), "10.94.0.3".into());
+        let (cidr, last) = ("10.94.0.0/29".into(), format!("10.94.0.{SIZE}"));
         let spec = v1::PoolSpec { name: POOL.into(), cidr, last, ..Default::default() };
         let request = v1::CreatePoolRequest { spec: Some(spec) };
         let create =
             async |wire| AdminClient::new(wire).create_pool(timed(request.clone(), PATIENCE)).await;
         self.repeat("create a pool", create).await?;
-        let node = &Node::new(self, Role::Scripted, node_to_wire("w"), "w");
+        let node = Node::new(self, Role::Scripted, node_to_wire("w"), "w");
         node.boot();
         node.start_agent();
-        let start = async |name| {
-            retry("start a pod", async || Pod::try_start(node, POOL, name, None).await).await
-        };
-        let pods = [start(WORKLOADS[0].1).await?, start(WORKLOADS[1].1).await?];
+        let pods = start_workloads(&node).await?;
         self.set_workloads(false).await?;
-        start("job-1").await?.stop(node, false).await;
-        for pod in &pods {
-            pod.stop(node, chance(30)).await;
+        let unknown =
+            [start(&node, CUT_NAME, json!({})).await?, start(&node, CUT_NAME, json!({})).await?];
+        let last =
+            start(&node, if chance(50) { WORKLOADS[1].1 } else { "job-1" }, json!({})).await?;
+        let ended = [&pods[0], &pods[1], &unknown[0], &last];
+        for pod in ended {
+            pod.stop(&node, chance(30)).await;
         }
         if chance(30) {
             self.end(self.leader().as_slice(), Crash::Power, PATIENCE);
         }
         let is_empty = |state: &State| {
-            pods.iter().all(|it| state.owners_of("default", it.address).next().is_none())
+            ended.iter().all(|it| state.owners_of("default", it.address).next().is_none())
         };
         retry("wait for the releases", async || self.leader_knows(is_empty).then_some(())).await?;
+        Ok(Some(Stopped { node, pods, unknown }))
+    }
+
+    /// Other pods fill the pool, and ask for the waiting addresses. Then the workloads start again, or are deleted.
+    ///
+    /// # Errors
+    /// A pod does not start, as if batch jobs had filled the pool or a deleted workload had kept its address.
+    pub async fn want_addresses_of(&self, stopped: Option<Stopped>) -> Result<(), GaveUp> {
+        let Some(Stopped { node, pods, unknown: [source, target] }) = &stopped else {
+            return Ok(());
+        };
+        let waiting = [&pods[0], &pods[1], source];
         world::sleep(Duration::from_millis(FORCED_REUSE_AFTER_MS * 11 / 10)).await;
-        let mut others = vec![start("job-2").await?];
-        for requested in [None, Some(pods[0].address), Some(pods[1].address)] {
-            others.extend(Pod::try_start(node, POOL, "web-", requested).await);
+        let mut others = vec![start(node, "job-2", json!({})).await?];
+        let requests = waiting.iter().map(|it| json!({"ips": [it.address]}));
+        for of_pod in requests.chain([json!({}), json!({"among": [ALL]})]) {
+            others.extend(Pod::try_start(node, POOL, "web-", of_pod).await);
         }
-        for pod in &pods {
-            if others.iter().any(|it| it.address == pod.address) {
-                self.record(RunEvent::LostAddress(LostAddress::Taken(pod.workload.to_owned())));
-            }
+        if let Some(pod) =
+            waiting.iter().find(|pod| others.iter().any(|it| it.address == pod.address))
+        {
+            self.record(RunEvent::LostAddress(LostAddress::Taken(pod.workload.to_owned())));
+            return Ok(());
         }
         self.record_step(KEPT);
+        if chance(50) {
+            for (new, old) in start_workloads(node).await?.iter().zip(pods) {
+                if new.address != old.address {
+                    self.record(RunEvent::LostAddress(LostAddress::OtherAddress(
+                        old.workload.to_owned(),
+                    )));
+                }
+            }
+            self.record_step(RETURNED);
+            return Ok(());
+        }
         self.set_workloads(true).await?;
-        for _ in others.len()..3 {
-            start("web-").await?;
+        target.stop(node, chance(30)).await;
+        for _ in others.len()..SIZE {
+            start(node, "web-", json!({})).await?;
         }
         self.record_step(FREED);
         Ok(())

@@ -11,7 +11,7 @@ pub(super) fn on_event(_: &RunHistory, event: &Event) -> Vec<Finding> {
             ("G7", format!("{node} has lost its addresses to a taint, although it was calling"))
         }
         LostAddress::OtherAddress(pod) => {
-            ("G12", format!("{pod} has not got the address that it had on the node that is off"))
+            ("G12", format!("{pod} has not got the address that it had before"))
         }
         LostAddress::Taken(pod) => {
             ("G12", format!("another pod got the address that waited for {pod}"))

@@ -14,6 +14,8 @@ pub(crate) struct AddressEntry {
     pool: Option<String>,
     /// For whom it will wait once it is released.
     identity: Option<String>,
+    /// The StatefulSet or VirtualMachine of its pod.
+    workload: Option<String>,
     /// Whether other launcher pods have it too.
     shared: bool,
     #[serde(flatten)]
@@ -24,13 +26,16 @@ pub(crate) struct AddressEntry {
 
 impl From<v1::AddressInfo> for AddressEntry {
     fn from(info: v1::AddressInfo) -> AddressEntry {
-        let v1::AddressInfo { address, space, allocation, identity, shared, pool, .. } = info;
+        let v1::AddressInfo {
+            address, space, allocation, identity, workload, shared, pool, ..
+        } = info;
         let allocation = allocation.unwrap_or_default();
         let (since_ms, held) = (allocation.made_wall_ms, Allocation::from(allocation));
         let is_kept = held.kept.iter().any(|kept| kept.is(&space, &address));
         let pool =
             if is_kept { some(pool) } else { held.pool_of(&space, &address).map(str::to_owned) };
-        AddressEntry { address, space, pool, identity: some(identity), shared, held, since_ms }
+        let (identity, workload) = (some(identity), some(workload));
+        AddressEntry { address, space, pool, identity, workload, shared, held, since_ms }
     }
 }
 
@@ -80,6 +85,7 @@ impl Row for AddressEntry {
         Column::wide("IDENTITY", |row| Cell::Name(row.identity.clone().unwrap_or_default())),
         Column::wide("SHARED", |row| Cell::whole(row.shared)),
         Column::wide("CLAIM", |row| ResourceClaim::cell(row.held.claim.as_ref())),
+        Column::wide("WORKLOAD", |row| Cell::Name(row.workload.clone().unwrap_or_default())),
     ];
 
     fn name(&self) -> String {

@@ -25,7 +25,7 @@ const MAX_FREE_BITS: u8 = 24;
 /// List addresses that are in use, in cool-down or free
 ///
 /// All filters must fit. The column SPACE is shown if several spaces are searched. -o wide adds interface,
-/// container, and the identity with which an address stays. An address that the launcher pods of a virtual
+/// container, and the identity and workload with which an address stays. An address that the launcher pods of a virtual
 /// machine share has a line for each of them.
 ///
 /// With --cooling, --pod and --namespace mean the identity for which an address waits, and --node the node

@@ -117,6 +117,8 @@ pub(crate) struct AddressDetail {
     pools: Vec<String>,
     /// For whom it waits, or will wait once it is released.
     identity: Option<String>,
+    /// The StatefulSet or VirtualMachine of the pod that has it.
+    workload: Option<String>,
     allocation: Option<Allocation>,
     /// Its other owners: launcher pods of the same virtual machine, or pods that have it from another plugin.
     shared_with: Vec<Allocation>,
@@ -152,6 +154,7 @@ impl AddressDetail {
             in_pool: !answer.pools.is_empty(),
             pools: answer.pools,
             identity: some(answer.identity),
+            workload: some(answer.workload),
             allocation: answer.allocation.map(Allocation::from),
             shared_with: answer.shared_with.into_iter().map(Allocation::from).collect(),
             rest: answer.rest.map(Rest::from),
@@ -212,6 +215,7 @@ impl View for AddressDetail {
         }
         if let Some(allocation) = &self.allocation {
             rows.extend(self.identity.iter().map(|identity| ("Identity", escape(identity).into())));
+            rows.extend(self.workload.iter().map(|workload| ("Workload", escape(workload).into())));
             rows.extend(self.purpose(allocation).map(|purpose| ("Kept", purpose.into())));
             rows.extend(owner_rows(&allocation.pod, &allocation.attachment));
             let revision = allocation.revision.map(|revision| revision.to_string());

@@ -82,6 +82,6 @@ fn a_long_name_without_its_own_identity_is_a_warning_also_without_live_migration
         (json!(""), Value::Null, false),
     ] {
         let text = validate(&long, json!({"identity": of_network}), &of_pod, "text").stdout;
-        assert_eq!(text.contains("another pod can get its address"), warns, "{text}");
+        assert_eq!(text.contains("so that it keeps its address"), warns, "{text}");
     }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use quorate_proto::identity::cut_name;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::index::counts::remove_from;
@@ -24,7 +25,8 @@ pub(crate) struct Allocations {
     /// Allocations of pods with a uid. A pod interface has at most one
     /// (docs/develop/semantics.md#one-pod-interface-one-address).
     by_pod: BTreeSet<ByPod>,
-    /// Allocations of pods that are expected to return, by a hash of their identity. `None` only begins a search.
+    /// Allocations of pods that are expected to return, by a hash of their identity, and of their cut name if they have one.
+    /// `None` only begins a search.
     by_identity: BTreeSet<(u64, Option<ByAttachment>)>,
     /// Allocations of launcher pods, in the order of their last changes.
     by_vm: BTreeMap<Vm, BTreeSet<Launcher>>,
@@ -124,7 +126,16 @@ impl Allocations {
 
     /// The allocations of the pods with the identity of this one, and perhaps of others.
     pub(crate) fn of_identity(&self, pod: &Pod) -> impl Iterator<Item = &Packed> + use<'_> {
-        identity_hash(pod).into_iter().flat_map(|hash| {
+        self.with_hash(identity_hash(pod))
+    }
+
+    /// The allocations of the launcher pods with the cut name of this one, and perhaps of others.
+    pub(crate) fn of_cut_name(&self, pod: &Pod) -> impl Iterator<Item = &Packed> + use<'_> {
+        self.with_hash(cut_name_hash(pod))
+    }
+
+    fn with_hash(&self, hash: Option<u64>) -> impl Iterator<Item = &Packed> {
+        hash.into_iter().flat_map(|hash| {
             let alike = self.by_identity.range((hash, None)..).take_while(move |it| it.0 == hash);
             alike.filter_map(|(_, entry)| Some(&entry.as_ref()?.0))
         })
@@ -163,16 +174,18 @@ impl Allocations {
     }
 
     fn add_returning(&mut self, packed: &Packed) {
-        let Some((hash, vm, revision)) = returning_keys(packed) else { return };
-        self.by_identity.insert((hash, Some(ByAttachment(packed.clone()))));
+        let Some((hashes, vm, revision)) = returning_keys(packed) else { return };
+        self.by_identity.extend(hashes.map(|hash| (hash, Some(ByAttachment(packed.clone())))));
         if let Some(vm) = vm {
             self.by_vm.entry(vm).or_default().insert((revision, ByAttachment(packed.clone())));
         }
     }
 
     fn remove_returning(&mut self, packed: &Packed) {
-        let Some((hash, vm, revision)) = returning_keys(packed) else { return };
-        self.by_identity.remove(&(hash, Some(ByAttachment(packed.clone()))));
+        let Some((hashes, vm, revision)) = returning_keys(packed) else { return };
+        for hash in hashes {
+            self.by_identity.remove(&(hash, Some(ByAttachment(packed.clone()))));
+        }
         if let Some(vm) = vm {
             remove_from(&mut self.by_vm, &vm, &(revision, ByAttachment(packed.clone())));
         }
@@ -201,9 +214,14 @@ impl Allocations {
 type Launcher = (Revision, ByAttachment);
 
 /// What the indexes need of a pod that is expected to return.
-fn returning_keys(packed: &Packed) -> Option<(u64, Option<Vm>, Revision)> {
+fn returning_keys(packed: &Packed) -> Option<(impl Iterator<Item = u64>, Option<Vm>, Revision)> {
     let Allocation { attachment, pod, revision, .. } = packed.unpack_returning()?;
-    Some((identity_hash(&pod)?, Vm::of(&attachment, &pod), revision))
+    let hashes = identity_hash(&pod).into_iter().chain(cut_name_hash(&pod));
+    Some((hashes, Vm::of(&attachment, &pod), revision))
+}
+
+fn cut_name_hash(pod: &Pod) -> Option<u64> {
+    cut_name(&pod.name).map(|name| hash(&(&pod.namespace, name)))
 }
 
 fn identity_hash(pod: &Pod) -> Option<u64> {

@@ -318,9 +318,18 @@ impl FamilyIndex {
         &'a self,
         workload: &'a str,
     ) -> impl Iterator<Item = &'a BTreeSet<NewestFirst>> {
-        let from = self.by_pod.range((workload.to_owned(), String::new())..);
-        let alike = from.take_while(move |((pod, _), _)| pod.starts_with(workload));
-        alike.filter(move |((pod, _), _)| workload_of(pod) == Some(workload)).map(|(_, all)| all)
+        let alike = self.cooling_for_prefix(workload);
+        alike.filter(move |(pod, _)| workload_of(pod) == Some(workload)).map(|(_, all)| all)
+    }
+
+    /// The same for all identities that begin like this, each with that identity.
+    pub(crate) fn cooling_for_prefix<'a>(
+        &'a self,
+        prefix: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a BTreeSet<NewestFirst>)> {
+        let from = self.by_pod.range((prefix.to_owned(), String::new())..);
+        from.map(|((pod, _), all)| (pod.as_str(), all))
+            .take_while(move |(pod, _)| pod.starts_with(prefix))
     }
 
     /// All owners of an address, in the order of their attachments.

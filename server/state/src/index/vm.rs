@@ -5,11 +5,12 @@ use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin};
 
 use crate::model::types::{AttachmentKey, Pod};
 
-/// The identity of a pod, if it is expected to return. A pod without a namespace has none.
+/// The identity of a pod, if addresses can wait for it. A pod without a namespace has none.
 pub(crate) fn returning(pod: &Pod) -> Option<Identity<'_>> {
     let identity = Identity::of(&pod.name, pod.identity.as_deref());
     planted!(IgnoresNumberedPods if identity.origin == Origin::Numbered => return None);
-    (identity.returns() && !pod.namespace.is_empty()).then_some(identity)
+    let can_wait = identity.returns() || identity.origin == Origin::CutName;
+    (can_wait && !pod.namespace.is_empty()).then_some(identity)
 }
 
 /// Whether it is a launcher pod whose name does not tell its virtual machine.

@@ -4,6 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_bugs::planted;
+
 use crate::index::digest;
 use crate::index::state::State;
 use crate::index::stored::{Record, Write};
@@ -99,6 +101,7 @@ impl State {
         records.extend(copies(&self.copied_labels, Write::CopiedLabels));
         records.extend(copies(&self.workloads, Write::Workload));
         records.extend(copies(&self.former_pools, Write::FormerPool));
+        planted!(ForgetsWaits => records.retain(|it| waits_since(it).is_none()));
         Settings { cluster: self.cluster.clone(), records }
     }
 

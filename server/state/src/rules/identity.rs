@@ -20,7 +20,8 @@ impl State {
     /// The identity of a pod, if it is expected to return.
     fn identity<'a>(&self, pod: &'a Pod) -> Option<Identity<'a>> {
         let old = if is_cut(&pod.name) { Old::NoLongVmNames } else { Old::NoIdentities };
-        returning(pod).filter(|_| !self.replays(old))
+        let counts = |it: &Identity<'_>| it.origin != Origin::CutName || self.has_version_5();
+        returning(pod).filter(|it| !self.replays(old) && counts(it))
     }
 
     /// The virtual machine of a launcher pod.
@@ -43,6 +44,7 @@ impl State {
         let identity = self.identity(&owner.pod).filter(|_| !self.replays(Old::NoRanks));
         match identity.map(|identity| identity.origin) {
             Some(_) if self.workload(owner).is_some() => Rank::Workload,
+            Some(Origin::CutName) => Rank::Workload,
             Some(Origin::Numbered) if owner.has_returned => Rank::Returned,
             Some(Origin::Numbered) | None => Rank::Unproven,
             Some(_) => Rank::Named,

@@ -4,7 +4,7 @@
 //! - `release`: DEL, fences, cool-downs and the retirement of nodes; `identity`: addresses that wait for a name.
 //! - `workloads`: how long they wait.
 //! - `pools`: pools, reservations and labels; `subnets`: a subnet for each node.
-//! - `guests`: the addresses of virtual machines.
+//! - `guests`: the addresses of virtual machines; `cut_names`: of those whose name is not known.
 //! - `probes`: addresses for which another device answers; `vacated`: those that need no probe.
 //! - `doubt`: addresses that a pod may use of which the cluster does not know yet.
 //! - `imports`: addresses from another plugin, and the ranges that are shared with it.
@@ -16,6 +16,7 @@
 mod access;
 pub(crate) mod allocate;
 mod apply;
+mod cut_names;
 mod dispatch;
 pub(crate) mod doubt;
 mod guests;

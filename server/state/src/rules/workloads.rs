@@ -28,15 +28,20 @@ impl State {
         self.workloads.len()
     }
 
+    /// Whether the controller has recorded a workload.
+    pub fn has_workload(&self, workload: &str) -> bool {
+        self.workloads.contains_key(workload)
+    }
+
     /// Whether an address waits for a pod of a workload.
     pub fn is_awaited(&self, workload: &str) -> bool {
         self.family_indexes().any(|(.., it)| it.cooling_for_workload(workload).next().is_some())
     }
 
     /// The recorded workload of a pod. Pods with a configured identity have none, since any number of them can share it.
-    pub(crate) fn workload(&self, owner: &Allocation) -> Option<String> {
+    pub fn workload(&self, owner: &Allocation) -> Option<String> {
         let identity = self.identity_of_one(owner).filter(|_| !self.workloads.is_empty())?;
-        workload_of(&identity).filter(|it| self.workloads.contains_key(*it)).map(str::to_owned)
+        workload_of(&identity).filter(|it| self.has_workload(it)).map(str::to_owned)
     }
 
     /// The addresses that wait for the pods of a workload, each with whether its interface has released it last.
@@ -110,7 +115,7 @@ impl Apply<'_> {
     }
 
     /// The address then cools down as that of any other pod, counted from its release.
-    fn end_wait(&mut self, place: &AddressKey) {
+    pub(super) fn end_wait(&mut self, place: &AddressKey) {
         let Some(old) = self.cooling(place) else { return };
         self.end_cool_down(&place.space, place.address, None);
         self.store_cooling(place, Cooling { waiter: Waiter::Nobody, rank: Rank::Unproven, ..old });

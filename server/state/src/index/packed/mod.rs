@@ -16,7 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use quorate_proto::identity::Identity;
+use quorate_proto::identity::{Identity, is_cut};
 use triomphe::ThinArc;
 
 use crate::index::packed::coding::{ID_DIGITS, Reader, Writer, half, is_id, write_hex};
@@ -189,7 +189,8 @@ impl Packed {
     pub(crate) fn unpack_returning(&self) -> Option<Allocation> {
         let mut bytes = self.read_addresses(|_address| {})?;
         bytes.skip_text()?;
-        if Identity::of(&bytes.text()?, None).returns() {
+        let name = bytes.text()?;
+        if Identity::of(&name, None).returns() || is_cut(&name) {
             return self.read();
         }
         // Skips the rest as `new` writes it. A configured identity would follow.

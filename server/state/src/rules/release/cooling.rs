@@ -8,7 +8,7 @@ use quorate_bugs::planted;
 
 use crate::index::state::State;
 use crate::index::stored::Write;
-use crate::index::vm::is_of_vm;
+use crate::index::vm::{is_of_unknown_vm, is_of_vm};
 use crate::model::command::PoolSpec;
 use crate::model::number::{Family, Span, number};
 use crate::model::outcome::EventKind;
@@ -41,19 +41,21 @@ impl Apply<'_> {
         }
     }
 
-    /// Lets an address cool down that was just released. Of a launcher pod, only the address for the next start waits. But in a
+    /// Lets an address cool down that was just released. Of a launcher pod, only the address of the guest waits. But in a
     /// recovery, its virtual machine may have a launcher pod which is not known yet.
     pub(crate) fn cool_down(&mut self, held: &Assigned, owner: &Allocation, may_be_used: bool) {
         let (space, address) = (held.pool.space.as_str(), held.address.addr());
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
-        let is_for_next_start = match self.state.has_version_5() {
+        let is_still_needed = match self.state.has_version_5() {
+            true if is_of_unknown_vm(&owner.pod) => self.state.may_have_migrated(owner),
             true => {
                 owner.kept().next().is_none() && held.kept.is_none() || is_of_guest(owner, held)
             }
             false => held.kept.is_none(),
         };
-        let identity = identity.filter(|_| is_for_next_start || self.state.is_recovering());
-        let rank = if identity.is_some() && is_for_next_start {
+        planted!(WaitsWithSpare => let is_still_needed = held.kept.is_none());
+        let identity = identity.filter(|_| is_still_needed || self.state.is_recovering());
+        let rank = if identity.is_some() && is_still_needed {
             self.state.rank(owner)
         } else {
             Rank::Unproven

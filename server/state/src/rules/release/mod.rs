@@ -162,6 +162,7 @@ impl Apply<'_> {
             self.forget_vacated_address(&held.pool.space, held.address.addr());
         }
         self.cool_down_unowned(&allocation, None, may_be_used);
+        self.end_waits_of_cut_name(&allocation);
         allocation.own().map(|assigned| assigned.address.addr()).collect()
     }
 

@@ -11,7 +11,7 @@ use quorate_state::{At, Done, Hold, MAX_COOLING, State, VERSION, WAIT_MS};
 
 use super::{CASES, Scene, has_placed_pools, is_router_in_use, judge_each, may_belong_to_network};
 use crate::properties::config;
-use crate::sequence::names::{are_one_vm, returns_as};
+use crate::sequence::names::{UNKNOWN, are_one_vm, returns_as};
 use crate::sequence::sequences;
 
 /// Applies a command so many milliseconds after the last one. Returns the addresses of an ADD.
@@ -44,9 +44,12 @@ fn judge(scene: &Scene<'_>) {
     };
     let had: Vec<IpAddr> = allocation.own().map(|one| one.address.addr()).collect();
     let mut next = Allocate { requested: Vec::new(), live_migration: true, ..Allocate::clone(ask) };
+    // A newer sandbox inherits even an address that limits or its set keep from a new pod.
+    if (has_placed_pools(scene.after) || !ask.among.is_empty()) && scene.ended().next().is_some() {
+        return;
+    }
     // Limits can keep an address on its node.
     match has_placed_pools(scene.after) {
-        true if scene.ended().next().is_some() => return,
         true => {
             (next.attachment.container_id, next.stamp.boot_ns) = ("another".to_owned(), u64::MAX)
         }
@@ -75,7 +78,7 @@ fn judge(scene: &Scene<'_>) {
             .iter()
             .any(|one| ask.routers.contains(one) || may_belong_to_network(&state, ask, *one))
         && ask.slots.iter().all(|slot| slot.space.is_none() && slot.choices.len() == 1);
-    if is_plain && had.len() == 1 && returns_as(&ask.pod).is_some() {
+    if is_plain && had.len() == 1 && returns_as(&ask.pod).is_some() && ask.pod.name != UNKNOWN {
         after(1, &mut state, &del(ask));
         assert_eq!(after(WAIT_MS - 1, &mut state, &add(&next)), had, "a pod that returns");
     }

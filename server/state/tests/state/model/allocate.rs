@@ -572,6 +572,7 @@ impl Model {
                 made: ask.stamp,
                 latest: ask.stamp,
                 revision,
+                born: revision.index,
                 given,
                 has_returned,
             },

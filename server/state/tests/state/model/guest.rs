@@ -15,7 +15,7 @@ pub(super) fn is_namesake(one: &AttachmentKey, other: &AttachmentKey) -> bool {
     one.network == other.network && one.ifname == other.ifname
 }
 
-fn is_one_container(one: &AttachmentKey, other: &AttachmentKey) -> bool {
+pub(super) fn is_one_container(one: &AttachmentKey, other: &AttachmentKey) -> bool {
     one.node == other.node && one.container_id == other.container_id
 }
 

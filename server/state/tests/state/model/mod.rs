@@ -76,6 +76,8 @@ pub(crate) struct Holding {
     pub(crate) made: Stamp,
     pub(crate) latest: Stamp,
     pub(crate) revision: Revision,
+    /// The log entry that has made it.
+    pub(crate) born: u64,
     pub(crate) given: Vec<Given>,
     /// A numbered pod that got a waiting address back.
     pub(crate) has_returned: bool,

@@ -6,7 +6,7 @@ use quorate_state::types::{AddressKey, AttachmentKey, Kept, Revision, Stamp};
 
 use super::workload::identity_of_one;
 use super::{Expected, FENCE_MS, Holding, Kind, Model, NANOS_A_MS, Resting};
-use crate::sequence::names::returns_as;
+use crate::sequence::names::{UNKNOWN, returns_as};
 
 impl Model {
     pub(super) fn release(&mut self, ask: &Release) -> Expected {
@@ -114,7 +114,9 @@ impl Model {
         may_be_used: bool,
     ) -> Vec<std::net::IpAddr> {
         let holding = self.holdings.remove(key).expect("only what is held is ended");
+        let may_be_used = may_be_used || holding.pod.name == UNKNOWN;
         self.give_up_as(key, &holding, may_be_used && self.version >= 5);
+        self.end_waits_of_cut_name(&holding.pod);
         holding.own().map(|given| given.address).collect()
     }
 
@@ -135,6 +137,7 @@ impl Model {
                 continue;
             }
             let waits_for = returns_as(&holding.pod).filter(|_| match self.version {
+                _ if holding.pod.name == UNKNOWN => self.may_have_migrated(key, holding),
                 5.. => holding.as_kept(given).kept == Some(Kept::Guest),
                 _ => given.kept.is_none(),
             });
@@ -145,6 +148,7 @@ impl Model {
                 {
                     Rank::Workload
                 }
+                UNKNOWN => Rank::Workload,
                 "web-0" if holding.has_returned => Rank::Returned,
                 "web-0" => Rank::Unproven,
                 _ => Rank::Named,

@@ -2,10 +2,11 @@
 
 use quorate_state::command::Allocate;
 use quorate_state::record::Rank;
-use quorate_state::types::{AddressKey, Pod, Revision};
+use quorate_state::types::{AddressKey, AttachmentKey, Pod, Revision};
 
-use super::{Expected, Kind, Model, Resting};
-use crate::sequence::names::{WORKLOADS, returns_as};
+use super::guest::is_one_container;
+use super::{Expected, Holding, Kind, Model, Resting};
+use crate::sequence::names::{UNKNOWN, WORKLOADS, has_cut_name, returns_as};
 
 /// The identity of a StatefulSet's pod or a launcher pod.
 pub(super) fn identity_of_one(pod: &Pod) -> Option<&'static str> {
@@ -57,6 +58,24 @@ impl Model {
             }
         }
         Expected::Noted
+    }
+
+    pub(super) fn may_have_migrated(&self, key: &AttachmentKey, ended: &Holding) -> bool {
+        self.version >= 5
+            && self.holdings.iter().any(|(other_key, other)| {
+                has_cut_name(&other.pod)
+                    && other.born >= ended.born
+                    && !is_one_container(key, other_key)
+            })
+    }
+
+    pub(super) fn end_waits_of_cut_name(&mut self, ended: &Pod) {
+        if has_cut_name(ended) && !self.holdings.values().any(|it| has_cut_name(&it.pod)) {
+            let endless = self.resting.values_mut().filter(|it| it.rank == Rank::Workload);
+            endless
+                .filter(|it| it.waits_for.is_some_and(|name| name.ends_with(UNKNOWN)))
+                .for_each(Resting::stop_waiting);
+        }
     }
 
     pub(super) fn end_wait(

@@ -51,10 +51,12 @@ pub(crate) fn machine(index: u8) -> String {
 }
 
 /// Number of container ids. [`pod`] has their pods.
-pub(crate) const CONTAINERS: u8 = 14;
+pub(crate) const CONTAINERS: u8 = 15;
 
 /// A launcher pod whose name was cut.
 const CUT: &str = "virt-launcher-a-name-that-is-too-long-for-kubernetes-to-keepeeeee";
+/// Another one with that cut name, whose virtual machine is not known.
+pub(crate) const UNKNOWN: &str = "virt-launcher-a-name-that-is-too-long-for-kubernetes-to-kefffff";
 
 /// An attachment as four small numbers.
 #[derive(Clone, Copy, Debug)]
@@ -90,7 +92,8 @@ pub(crate) fn pod(container: u8) -> Pod {
         10 => ("virt-launcher-vm2-ddddd", "uid-d", None),
         11 => ("mail-5d8f7", "uid-2", Some("web-0")),
         12 => ("web-0", "uid-3", None),
-        _ => (CUT, "uid-e", Some("virt-launcher-vm")),
+        13 => (CUT, "uid-e", Some("virt-launcher-vm")),
+        _ => (UNKNOWN, "uid-f", None),
     };
     let identity = identity.map(str::to_owned);
     Pod { namespace: "ns".into(), name: name.into(), uid: uid.into(), identity }
@@ -104,9 +107,15 @@ pub(crate) fn returns_as(pod: &Pod) -> Option<&'static str> {
         "web-0" | "mail-5d8f7" => Some("c/ns/web-0"),
         "virt-launcher-vm-bbbbb" | "virt-launcher-vm-ccccc" => Some("c/ns/virt-launcher-vm"),
         CUT => Some("c/ns/virt-launcher-vm"),
+        UNKNOWN => Some("c/ns/virt-launcher-a-name-that-is-too-long-for-kubernetes-to-kefffff"),
         "virt-launcher-vm2-ddddd" => Some("c/ns/virt-launcher-vm2"),
         _ => None,
     }
+}
+
+/// Whether it is one of the launcher pods with the same cut name.
+pub(crate) fn has_cut_name(pod: &Pod) -> bool {
+    [CUT, UNKNOWN].contains(&pod.name.as_str())
 }
 
 /// Whether a request's set has the address, or none of its family.
@@ -121,7 +130,7 @@ pub(crate) const WORKLOADS: [(&str, &str); 2] =
 
 /// Whether both are launcher pods of one virtual machine.
 pub(crate) fn are_one_vm(one: (&AttachmentKey, &Pod), other: (&AttachmentKey, &Pod)) -> bool {
-    let vm = returns_as(one.1).filter(|name| name.contains("virt-launcher"));
+    let vm = returns_as(one.1).filter(|name| name.contains("virt-launcher-vm"));
     vm.is_some() && vm == returns_as(other.1)
 }
 

@@ -434,7 +434,7 @@ pub(super) fn ask_of_one_network() -> impl Strategy<Value = Ask> {
 
 /// Launcher pods of one virtual machine, with any names of network and interface.
 pub(super) fn ask_of_one_vm() -> impl Strategy<Value = Ask> {
-    let container = prop_oneof![6..9_u8, Just(13)];
+    let container = prop_oneof![6..9_u8, 13..15_u8];
     (ask_of_one_network(), who(), container, 2..4_u8).prop_map(|(ask, who, container, machine)| {
         let slots = vec![Slot { space: None, choices: vec![tiny_choice(whole(3))] }];
         Ask { who: Who { container, ..who }, slots, machine, ..ask }

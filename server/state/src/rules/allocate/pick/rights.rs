@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use quorate_bugs::planted;
+
 use super::{Search, part_of};
 use crate::index::packed::Packed;
 use crate::index::space::FamilyIndex;
@@ -14,6 +16,7 @@ use crate::rules::guests::is_same_container;
 impl<'a> Search<'_, 'a> {
     /// The rank of an address that waits for another pod. A reservation for this pod overrules that.
     pub(super) fn rank_for_another(&self, index: &FamilyIndex, number: u128) -> Option<Rank> {
+        planted!(GivesWaitingAddress => return None);
         let cooling = index.cooling.get(&number).filter(|it| it.until > self.now)?;
         let waiter = self.state.waits_for(cooling).filter(|_| self.state.has_version_5())?;
         let is_ours = self.identity.as_deref() == Some(waiter)
