@@ -68,8 +68,8 @@ Keys that control the plugin:
   endpoints: [\"NAME=IP:PORT\"], tls: {{caFile, certificateFile, keyFile}}   instead of the node file's
   configuration_path            whereabouts' flat file, with defaults for keys that are not set here
 A pod can request an address with CNI_ARGS IP= (and GATEWAY=), args.cni.ips or runtimeConfig.ips,
-and a range with runtimeConfig.ipRanges. Keys of whereabouts and host-local about storage, leases
-and node slices are ignored, because Quorate does not need them.
+one of a set with args.cni.among, and a range with runtimeConfig.ipRanges. Keys of whereabouts and
+host-local about storage, leases and node slices are ignored, because Quorate does not need them.
 
 The node file has the name of this node and the addresses of the servers. The agent writes it, by
 default to {node_file}. The plugin's own files are in

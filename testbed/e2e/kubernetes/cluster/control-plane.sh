@@ -50,6 +50,7 @@ boot_kubernetes() {
     --service-cluster-ip-range 10.96.0.0/16 --authorization-mode RBAC --allow-privileged \
     --tls-cert-file api.crt --tls-private-key-file api.key --client-ca-file ca.crt \
     --kubelet-client-certificate admin.crt --kubelet-client-key admin.key --kubelet-preferred-address-types InternalIP \
+    --feature-gates MutatingAdmissionPolicy=true --runtime-config admissionregistration.k8s.io/v1beta1=true \
     --service-account-key-file api.crt --service-account-signing-key-file api.key \
     --service-account-issuer https://kubernetes.default.svc
   within 120 kubectl get --raw /readyz
