@@ -220,13 +220,21 @@ impl Addressing {
         }
         unknown(ipam, strict, &mut slots);
         if slots.errors.is_empty() {
-            slots.keep(check(&addressing));
+            slots.keep(check(&addressing).and_then(|()| addressing.check_set()));
             slots.keep(addressing.fits(*version).map_err(Error::from));
         }
         let most = if rules.lenient { Level::Warning } else { Level::Ineffective };
         remarks
             .extend(slots.remarks.into_iter().map(|it| Remark { level: it.level.min(most), ..it }));
         (addressing, slots.errors)
+    }
+
+    /// Checks that the pod's set is inside the ranges. Only the cluster knows those of named pools.
+    fn check_set(&self) -> Result<(), Error> {
+        let mut choices = self.slots.iter().flat_map(|slot| &slot.choices);
+        let has_pool =
+            choices.any(|it| matches!(it.choice, Some(v1::pool_choice::Choice::Pool(_))));
+        self.among.check(|it| has_pool || self.range_of(it).is_some())
     }
 
     /// Checks that the result can be written in this CNI version.

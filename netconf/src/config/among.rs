@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use quorate_proto::identity::number_of;
 use quorate_proto::limits::MAX_LIST;
 use quorate_proto::v1;
+use serde_json::Value;
 
 use super::address::parse_ip;
 use super::error::Error;
@@ -25,6 +26,9 @@ impl Among {
     /// If a part is neither an address nor a range, or two parts have an address in common.
     pub(super) fn read(of_pod: &mut Fields) -> Result<Among, Error> {
         let mut parts: Vec<(IpAddr, IpAddr)> = Vec::new();
+        if of_pod.get("among").and_then(Value::as_array).is_some_and(Vec::is_empty) {
+            return Err(Error::invalid(FIELD, "[]", "is empty: name addresses, or remove the key"));
+        }
         for text in of_pod.strings("among", MAX_LIST)? {
             let (first, last) = text.split_once('-').unwrap_or((&text, &text));
             let part = parse_ip(first.trim()).zip(parse_ip(last.trim()));
@@ -32,7 +36,7 @@ impl Among {
                 first.is_ipv4() == last.is_ipv4() && first <= last
             };
             let Some((first, last)) = part.filter(is_range) else {
-                let problem = "write an address, or a range such as 10.20.0.8-10.20.0.11";
+                let problem = "write an address, or a range with its lowest address first, such as 10.20.0.8-10.20.0.11";
                 return Err(Error::invalid(FIELD, text, problem));
             };
             if parts.iter().any(|other| first <= other.1 && other.0 <= last) {
@@ -69,13 +73,24 @@ impl Among {
             let address = self.of_family(is_v4).flat_map(addresses).nth(position.into());
             requested.push(address.ok_or_else(|| {
                 let problem = format!(
-                    "has no address for {pod}, which needs {}: add addresses",
+                    "has no address for {pod}, which needs {}: add addresses at the end",
                     position + 1
                 );
                 Error::invalid(FIELD, self.to_string(), problem)
             })?);
         }
         Ok(())
+    }
+
+    /// Checks that both ends of each part are in the network.
+    ///
+    /// # Errors
+    /// If one is not. The set would be smaller than it looks.
+    pub(super) fn check(&self, is_in_network: impl Fn(IpAddr) -> bool) -> Result<(), Error> {
+        let mut ends = self.0.iter().flat_map(|(first, last)| [*first, *last]);
+        ends.find(|it| !is_in_network(*it)).map_or(Ok(()), |outside| {
+            Err(Error::invalid(FIELD, outside.to_string(), "is in no range of this network"))
+        })
     }
 
     /// Whether the address is in the set, or the set has none of its family.
@@ -153,6 +168,9 @@ mod tests {
             (json!({"among": ["10.0.0.0/28"]}), "write an address"),
             (json!({"among": ["10.0.0.8-10.0.0.9", "10.0.0.9"]}), "overlaps"),
             (json!({"among": ["10.0.0.8"], "ips": ["10.0.0.9"]}), "is not in"),
+            (json!({"among": []}), "is empty"),
+            (json!({"among": ["10.0.0.254-10.0.1.3"]}), "no range"),
+            (json!({"amoung": ["10.0.0.8"]}), "write it as args.cni.among"),
         ] {
             let refused = requested("web", &of_pod).unwrap_err();
             assert!(refused.contains(words), "{of_pod}: {refused}");

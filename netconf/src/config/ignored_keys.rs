@@ -53,8 +53,7 @@ pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
 }
 
 /// Keys of `ipam` that choose addresses, gateways or routes.
-const OF_ADDRESSES: [&str; 17] = [
-    "among",
+const OF_ADDRESSES: [&str; 16] = [
     "range",
     "range_start",
     "range_end",
@@ -113,6 +112,13 @@ pub fn misplaced(other: &Fields, remarks: &mut Vec<Remark>) {
         } else if is_among(&["ip", "ips"]) && has_address(value) {
             remarks
                 .push(ineffective("has no effect: ask for addresses with the list args.cni.ips"));
+        } else if spelling::meant(key, ["among"]).is_some() && has_address(value) {
+            remarks.push(ineffective("has no effect: write it as args.cni.among"));
+        } else if spelling::meant(key, ["identity"]).is_some() {
+            remarks.push(
+                Remark::warning(other.name(&cut(key)), "is ignored: did you mean \"identity\"?")
+                    .of(value),
+            );
         } else if let Some(meant) = spelling::meant(key, OF_ADDRESSES)
             && has_address(value)
         {

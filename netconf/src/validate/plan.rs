@@ -27,6 +27,8 @@ pub struct Plan {
     pub result: AddResult,
     /// Addresses that the configuration requests.
     pub requested: Vec<IpAddr>,
+    /// `args.cni.among`, in words. Empty without a set.
+    pub among: String,
     /// `identity`.
     pub identity: crate::config::identity::Configured,
     /// `liveMigration`.
@@ -102,6 +104,7 @@ impl Plan {
                 routes: addressing.routes,
                 dns: addressing.dns,
             },
+            among: addressing.among.to_string(),
             requested: addressing.requested,
             identity: addressing.identity,
             live_migration: addressing.live_migration,

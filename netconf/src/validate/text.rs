@@ -73,6 +73,7 @@ fn describe(plan: &Plan, text: &mut String) {
     let requested: Vec<String> = plan.requested.iter().map(ToString::to_string).collect();
     let dns = &plan.result.dns;
     let lists = [
+        ("among", Vec::from_iter(Some(plan.among.clone()).filter(|it| !it.is_empty()))),
         ("requested", requested),
         ("routes", plan.routes()),
         ("nameservers", dns.nameservers.clone()),

@@ -1,9 +1,13 @@
 //! `--vm`: checks the addresses that VirtualMachines have chosen.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use quorate_text::words::escape;
 use quorate_text::{encoding, yaml};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
+use crate::config::spelling::meant;
 use crate::config::vm::{ANNOTATION, chosen};
 
 /// One line for each network that has addresses, or the first mistake.
@@ -17,21 +21,30 @@ pub(super) fn check(bytes: &[u8]) -> Result<String, String> {
     if vms.is_empty() {
         return Err("there is no VirtualMachine in it".to_owned());
     }
-    let mut lines = String::new();
+    let (mut lines, mut taken) = (String::new(), BTreeSet::new());
     for vm in vms {
         let name = escape(vm["metadata"]["name"].as_str().unwrap_or("?"));
-        let found = of_vm(vm).map_err(|why| format!("VirtualMachine {name}: {}", escape(&why)))?;
+        let found = of_vm(vm, &mut taken)
+            .map_err(|why| format!("VirtualMachine {name}: {}", escape(&why)))?;
         found.iter().for_each(|line| lines += &format!("{name}: {}\n", escape(line)));
     }
     Ok(lines)
 }
 
-fn of_vm(vm: &Value) -> Result<Vec<String>, String> {
+/// `taken` has the addresses of the VMs before this one, each with its Multus network.
+fn of_vm(vm: &Value, taken: &mut BTreeSet<(String, IpAddr)>) -> Result<Vec<String>, String> {
     let template = &vm["spec"]["template"];
     let text = match &template["metadata"]["annotations"][ANNOTATION] {
         Value::String(text) => text,
         Value::Null if vm["metadata"]["annotations"][ANNOTATION].is_null() => {
-            return Ok(vec!["chooses no address".to_owned()]);
+            let keys = [vm, template].map(|it| it["metadata"]["annotations"].as_object());
+            let mut keys = keys.into_iter().flatten().flat_map(Map::keys);
+            return match keys
+                .find(|it| it.contains("kubevirt.io/addr") || meant(it, [ANNOTATION]).is_some())
+            {
+                Some(key) => Err(format!("the annotation {key} has no effect: write {ANNOTATION}")),
+                None => Ok(vec!["chooses no address".to_owned()]),
+            };
         }
         Value::Null => {
             return Err(format!("move {ANNOTATION} to spec.template.metadata.annotations"));
@@ -41,13 +54,21 @@ fn of_vm(vm: &Value) -> Result<Vec<String>, String> {
     let networks = template["spec"]["networks"].as_array().into_iter().flatten();
     let additional =
         networks.filter(|it| it["multus"].is_object() && it["multus"]["default"] != true);
-    let names = Vec::from_iter(additional.filter_map(|it| it["name"].as_str()));
-    let line = |(network, addresses): (String, Vec<std::net::IpAddr>)| {
-        if !names.contains(&network.as_str()) {
+    let additional = Vec::from_iter(additional);
+    let line = |(network, addresses): (String, Vec<IpAddr>)| {
+        let Some(found) = additional.iter().find(|it| it["name"] == network) else {
+            let names = Vec::from_iter(additional.iter().filter_map(|it| it["name"].as_str()));
             return Err(format!(
                 "{network:?} is not the name of one of its additional networks, which are: {}",
                 names.join(", ")
             ));
+        };
+        if addresses.is_empty() {
+            return Err(format!("{network:?} has no address: name one, or remove that key"));
+        }
+        let multus = format!("{} {}", vm["metadata"]["namespace"], found["multus"]["networkName"]);
+        if let Some(twice) = addresses.iter().find(|it| !taken.insert((multus.clone(), **it))) {
+            return Err(format!("{twice} is chosen twice in this file: choose another"));
         }
         let addresses = Vec::from_iter(addresses.iter().map(ToString::to_string));
         Ok(format!("network {network} gets {}", addresses.join(", ")))
@@ -84,6 +105,14 @@ mod tests {
             (vm("", r#"'{"vms": ["10.20.0.5"]}'"#), "which are: blue"),
             (vm("", r#"'{"blue": ["10.20.0"]}'"#), "not an IP address"),
             (check(b"kind: Pod"), "no VirtualMachine"),
+            (vm("", r#"'{"blue": []}'"#), "has no address"),
+            (vm("", r#"'{"blue": ["10.20.0.5", "10.20.0.5"]}'"#), "twice"),
+            (
+                check(
+                    b"{kind: VirtualMachine, metadata: {annotations: {kubevirt.io/addresses: x}}}",
+                ),
+                "has no effect",
+            ),
         ] {
             assert!(refused.as_ref().is_err_and(|it| it.contains(words)), "{refused:?}");
         }
