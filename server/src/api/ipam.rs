@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_proto::identity::is_cut;
 use quorate_proto::limits::MAX_SLOTS;
 use quorate_proto::storage::v1::AgentChecked;
 use quorate_proto::storage::v1::command::Command;
@@ -65,6 +66,12 @@ impl Handler for v1::AllocateRequest {
         }
         let doubt = doubt::about(edge, call, &allocation, vacancy).await;
         let vacated = vacancy == Vacancy::Vacated && doubt.is_none();
+        if is_cut(&allocation.pod.name)
+            && let Some(whole) =
+                edge.replica.machine.read(|state| state.with_unknown_guests(&allocation))
+        {
+            allocation = whole.into();
+        }
         let allocation = Some(view::allocation(&allocation));
         let sources = sources.into_iter().map(|it| view::address_source(it).into()).collect();
         Ok(v1::AllocateResponse { header, allocation, fresh, sources, vacated, doubt })

@@ -139,9 +139,12 @@ impl Decision<'_> {
 
     fn refused_add(&self, message: v1::AllocateRequest) -> Option<v1::Event> {
         let (request, refusal) = self.refusal()?;
-        let v1::AllocateRequest { mut slots, requested, .. } = message;
-        if slots.iter().map(Message::encoded_len).sum::<usize>() > MAX_SLOT_BYTES {
+        let v1::AllocateRequest { mut slots, requested, mut among, .. } = message;
+        let sizes =
+            slots.iter().map(Message::encoded_len).chain(among.iter().map(Message::encoded_len));
+        if sizes.sum::<usize>() > MAX_SLOT_BYTES {
             slots.clear();
+            among.clear();
         }
         let v1::Operation { reason, message, .. } = self.result();
         Some(v1::Event {
@@ -158,7 +161,14 @@ impl Decision<'_> {
             attachment: Some(view::attachment(&request.attachment)),
             pod: Some(view::pod(&request.pod)),
             pools: self.refusing_pools().into_iter().map(|pool| pool.name).collect(),
-            refused: Some(v1::RefusedAdd { reason, message, slots, requested, kept_back: false }),
+            refused: Some(v1::RefusedAdd {
+                reason,
+                message,
+                slots,
+                requested,
+                among,
+                kept_back: false,
+            }),
             ..v1::Event::default()
         })
     }

@@ -107,7 +107,7 @@ pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
             taken(address, holder, None)
         }
         Refusal::ReservedInUse { address, holder } => {
-            taken(address, holder, Some("the pod waits until its reserved address is released"))
+            taken(address, holder, Some("the pod waits until its own address is released"))
         }
         Refusal::AddressDisputed(address) => {
             taken(address, "another pod", Some("delete this pod, so that it gets a new address"))

@@ -137,15 +137,13 @@ pub fn rest(state: &State, cooling: &Cooling, now: ClusterTime) -> v1::Rest {
         left_ms: ms(now, cooling.until),
         workload: workload_of(cooling.waiter.stored())
             .filter(|_| cooling.rank == Rank::Workload)
-            .map(
-                |it| {
-                    if state.has_workload(it) {
-                        describe_workload(it)
-                    } else {
-                        describe_cut_name(it)
-                    }
-                },
-            )
+            .map(|it| {
+                if state.waits_for_unknown_guest(cooling) {
+                    describe_cut_name(it)
+                } else {
+                    describe_workload(it)
+                }
+            })
             .unwrap_or_default(),
     }
 }

@@ -99,6 +99,8 @@ pub struct Stopped {
     pods: [Pod; 2],
     /// The first pod of a virtual machine with a cut name, and the running one that has its guest.
     unknown: [Pod; 2],
+    /// That first pod has ended already.
+    has_migrated: bool,
 }
 
 async fn start(node: &Node, workload: &'static str, of_pod: Value) -> Result<Pod, GaveUp> {
@@ -134,8 +136,10 @@ impl Cluster {
             [start(&node, CUT_NAME, json!({})).await?, start(&node, CUT_NAME, json!({})).await?];
         let last =
             start(&node, if chance(50) { WORKLOADS[1].1 } else { "job-1" }, json!({})).await?;
-        let ended = [&pods[0], &pods[1], &unknown[0], &last];
-        for pod in ended {
+        let has_migrated = chance(50);
+        let mut ended = vec![&pods[0], &pods[1], &last];
+        ended.extend(has_migrated.then_some(&unknown[0]));
+        for pod in &ended {
             pod.stop(&node, chance(30)).await;
         }
         if chance(30) {
@@ -145,7 +149,7 @@ impl Cluster {
             ended.iter().all(|it| state.owners_of("default", it.address).next().is_none())
         };
         retry("wait for the releases", async || self.leader_knows(is_empty).then_some(())).await?;
-        Ok(Some(Stopped { node, pods, unknown }))
+        Ok(Some(Stopped { node, pods, unknown, has_migrated }))
     }
 
     /// Other pods fill the pool, and ask for the waiting addresses. Then the workloads start again, or are deleted.
@@ -153,9 +157,12 @@ impl Cluster {
     /// # Errors
     /// A pod does not start, as if batch jobs had filled the pool or a deleted workload had kept its address.
     pub async fn want_addresses_of(&self, stopped: Option<Stopped>) -> Result<(), GaveUp> {
-        let Some(Stopped { node, pods, unknown: [source, target] }) = &stopped else {
+        let Some(Stopped { node, pods, unknown: [source, target], has_migrated }) = &stopped else {
             return Ok(());
         };
+        if !has_migrated {
+            source.stop(node, false).await;
+        }
         let waiting = [&pods[0], &pods[1], source];
         world::sleep(Duration::from_millis(FORCED_REUSE_AFTER_MS * 11 / 10)).await;
         let mut others = vec![start(node, "job-2", json!({})).await?];

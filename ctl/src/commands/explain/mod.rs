@@ -98,6 +98,7 @@ async fn of_pod(session: &Session, pod: (String, String)) -> Result<Explanation>
             space: event.space.clone(),
             slots: refused.slots,
             requested: refused.requested,
+            among: refused.among,
             ..Default::default()
         };
         // The log does not keep the pools of a very large request.

@@ -246,8 +246,8 @@ pub enum Refusal {
         /// Its owner, or the reservation.
         holder: String,
     },
-    /// The addresses that are reserved for the pod have other owners.
-    #[error("{address} is reserved for this pod, but is held by {holder}: the pod waits for it")]
+    /// The addresses that are reserved for the pod have other owners, or its predecessor has the one that it has chosen.
+    #[error("{address} is meant for this pod, but is held by {holder}: the pod waits for it")]
     ReservedInUse {
         /// One of the addresses.
         address: IpAddr,

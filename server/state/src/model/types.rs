@@ -179,3 +179,12 @@ pub enum Kept {
     /// so the target of a later migration gets it again.
     Spare,
 }
+
+impl Pod {
+    /// A pod with the namespace and name of `CLUSTER/NAMESPACE/NAME`.
+    pub(crate) fn of_identity(identity: &str) -> Pod {
+        let mut parts = identity.rsplit('/').map(str::to_owned);
+        let (name, namespace) = parts.next().zip(parts.next()).unwrap_or_default();
+        Pod { namespace, name, ..Pod::default() }
+    }
+}

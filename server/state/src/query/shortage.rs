@@ -12,7 +12,7 @@ use crate::index::state::State;
 use crate::model::command::{Allocate, ReservationSpec};
 use crate::model::number::{Family, Span, number};
 use crate::model::range::{Bounds, usable_span};
-use crate::model::record::{Pool, Rank};
+use crate::model::record::{Cooling, Pool, Rank};
 use crate::model::types::{NodeKey, PoolKey};
 use crate::rules::allocate::choice::Choice;
 use crate::rules::allocate::fit::resolve;
@@ -133,7 +133,9 @@ impl Shortage {
             | Shortage::Moved(_)
             | Shortage::NetworkBesidePool
             | Shortage::Range => return None,
-            Shortage::Set(set) => format!("The set is {set}, within the ranges of the network"),
+            Shortage::Set(set) => {
+                format!("The set is {set}. Only its addresses in the pools of the network count")
+            }
             Shortage::Waiting(space, address) => format!(
                 "If a pod will not return, release its address, as with `quoratectl address release {address}{}`",
                 option_of_space(space)
@@ -241,7 +243,7 @@ impl State {
             return Some(Shortage::CoolingDown);
         }
         if let Some(set) = describe_set(request, choices).filter(|_| self.has_version_5()) {
-            return Some(Shortage::Set(set));
+            return self.reserved(&search, choices, true).or(Some(Shortage::Set(set)));
         }
         let closing = choices.iter().find_map(|Choice { pool, span, .. }| {
             self.family_index(&pool.space, span.family)?.handovers.closing(span.first, span.last)
@@ -267,7 +269,7 @@ impl State {
             )
         });
         let parent = || Some(self.parent_of_choice(choices.last()?)?.spec.key.clone());
-        let kept = closed.map(Shortage::Closed).or_else(|| self.reserved(&search, choices));
+        let kept = closed.map(Shortage::Closed).or_else(|| self.reserved(&search, choices, false));
         let kept = kept.or_else(|| choices.iter().find_map(|choice| self.waiting(choice)));
         if kept.is_some() {
             return kept;
@@ -290,7 +292,9 @@ impl State {
         let Span { family, first, last } = choice.span;
         let index = self.family_index(&choice.pool.space, family).filter(|_| first <= last)?;
         let cooling = index.cooling.range(first..=last).take(LOOKED_AT);
-        let waiting = Vec::from_iter(cooling.filter(|(_, it)| it.rank > Rank::Unproven));
+        // Nobody can tell whether such a guest is gone, so its address is no advice.
+        let waits = |it: &Cooling| it.rank > Rank::Unproven && !self.waits_for_unknown_guest(it);
+        let waiting = Vec::from_iter(cooling.filter(|(_, it)| waits(it)));
         let (oldest, _) = waiting.iter().min_by_key(|(_, it)| (it.rank, it.released))?;
         let are_many = waiting.len() as u64 >= index.owned_in(first, last).min(LOOKED_AT as u64);
         are_many.then(|| Shortage::Waiting(choice.pool.space.clone(), family.address(**oldest)))
@@ -318,8 +322,13 @@ impl State {
     }
 
     /// The reservation that keeps most free addresses from this request, if all reservations
-    /// together keep at least as many as are in use.
-    fn reserved(&self, search: &Search<'_, '_>, choices: &[Choice]) -> Option<Shortage> {
+    /// together keep at least as many as are in use. In a pod's set, each one counts.
+    fn reserved(
+        &self,
+        search: &Search<'_, '_>,
+        choices: &[Choice],
+        has_set: bool,
+    ) -> Option<Shortage> {
         let (mut all, mut owned, mut most) = (0_u128, 0_u128, None);
         for choice in choices {
             let Some(index) = self.family_index(&choice.pool.space, choice.span.family) else {
@@ -342,7 +351,7 @@ impl State {
                 }
             }
         }
-        let (_, spec) = most.filter(|_| all >= owned)?;
+        let (_, spec) = most.filter(|_| has_set || all >= owned)?;
         let ReservationSpec { space, first, last, note, .. } = spec;
         Some(Shortage::Reserved { space, first, last, note })
     }

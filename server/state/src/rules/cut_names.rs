@@ -1,50 +1,97 @@
 //! A launcher pod whose name was cut may belong to any of several virtual machines (docs/develop/semantics.md#cut-names).
 //!
-//! So no other pod gets or keeps its addresses. They wait under the pod's own name while its guest may run elsewhere.
+//! So no other pod gets or owns its addresses. They wait under the pod's own name while its guest may run elsewhere.
 
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use quorate_bugs::planted;
-use quorate_proto::identity::cut_name;
+use quorate_proto::identity::{cut_name, is_cut};
+use quorate_proto::limits::MAX_KEPT;
 
+use crate::index::hold::Hold;
 use crate::index::packed::Packed;
 use crate::index::state::State;
-use crate::model::record::{Allocation, Rank};
-use crate::model::types::AddressKey;
+use crate::index::vm::is_of_unknown_vm;
+use crate::model::command::ReportedAttachment;
+use crate::model::record::{Allocation, Cooling, Rank, Waiter};
+use crate::model::types::{AddressKey, AttachmentKey, Kept, Pod};
 use crate::rules::apply::Apply;
-use crate::rules::guests::is_same_container;
+use crate::rules::guests::{has, is_same_container, kept};
+
+/// In place of the random end of a pod's name, which a ledger does not have. So no pod gets what waits under such a name.
+const ANY_END: &str = "?????";
 
 impl State {
+    /// Whether an address waits because the guest of a launcher pod with a cut name may use it.
+    pub fn waits_for_unknown_guest(&self, cooling: &Cooling) -> bool {
+        let identity = self.waits_for(cooling).filter(|_| cooling.rank == Rank::Workload);
+        identity
+            .is_some_and(|it| it.rsplit('/').next().is_some_and(is_cut) && !self.has_workload(it))
+    }
+
+    /// The allocation for the pod's ledger. It lists as kept what the pod's guest may use, so that a recovery learns of it.
+    /// `None` for the pods of known virtual machines, which own such addresses, and for all other pods.
+    pub fn with_unknown_guests(&self, own: &Allocation) -> Option<Allocation> {
+        if !self.has_unknown_guest(&own.pod) {
+            return None;
+        }
+        let mut alike = Vec::from_iter(self.with_cut_name_of(&own.attachment, &own.pod));
+        alike.retain(|other| !is_same_container(&other.attachment, &own.attachment));
+        // The source of a migration is more likely one that has started late.
+        alike.sort_by_key(|other| std::cmp::Reverse(other.made_wall_ms));
+        let owned = alike.iter().flat_map(|other| other.own());
+        let owned =
+            owned.map(|it| AddressKey { space: it.pool.space.clone(), address: it.address.addr() });
+        let waiting = self.unknown_guests(&prefix_of(&own.attachment, &own.pod)?);
+        let as_kept = |AddressKey { space, address }| {
+            let near =
+                own.own().find(|it| it.pool.space == space && it.address.contains(&address))?;
+            let net = IpNet::new(address, near.address.prefix_len()).ok()?;
+            Some(kept(net, near.pool.clone(), Kept::Guest))
+                .filter(|it| !has(own.addresses.iter(), it))
+        };
+        let mut whole = own.clone();
+        whole.addresses.extend(waiting.into_iter().chain(owned).filter_map(as_kept).take(MAX_KEPT));
+        Some(whole)
+    }
+
+    /// Whether these rules apply to a pod.
+    pub(crate) fn has_unknown_guest(&self, pod: &Pod) -> bool {
+        self.has_version_5() && is_of_unknown_vm(pod)
+    }
+
     /// Whether a launcher pod with the same cut name has started since this one, which has ended.
     pub(crate) fn may_have_migrated(&self, ended: &Allocation) -> bool {
         planted!(ForgetsUnknownGuest => return false);
-        self.with_cut_name_of(ended).any(|other| {
+        self.with_cut_name_of(&ended.attachment, &ended.pod).any(|other| {
             other.made_wall_ms >= ended.made_wall_ms
                 && !is_same_container(&other.attachment, &ended.attachment)
         })
     }
 
-    fn with_cut_name_of(&self, one: &Allocation) -> impl Iterator<Item = Arc<Allocation>> {
-        let prefix = prefix_of(one);
-        let alike = self.allocations.of_cut_name(&one.pod).map(Packed::unpack);
-        alike.filter(move |other| prefix_of(other) == prefix)
+    /// When a reported pod counts as started, if the order matters. Reports do not tell it, so the pod ties with the oldest one.
+    pub(crate) fn start_of_cut_name(&self, record: &ReportedAttachment) -> Option<u64> {
+        let alike = self.with_cut_name_of(&record.attachment, &record.pod);
+        alike.map(|it| it.made_wall_ms).min().filter(|_| self.has_unknown_guest(&record.pod))
     }
-}
 
-impl Apply<'_> {
-    /// Ends these waits after the last launcher pod with the cut name. In a recovery, another one may still be reported.
-    pub(crate) fn end_waits_of_cut_name(&mut self, ended: &Allocation) {
-        let state = &*self.state;
-        let Some(prefix) = prefix_of(ended) else { return };
-        if state.is_recovering() || state.with_cut_name_of(ended).next().is_some() {
-            return;
-        }
+    fn with_cut_name_of(
+        &self,
+        of: &AttachmentKey,
+        pod: &Pod,
+    ) -> impl Iterator<Item = Arc<Allocation>> {
+        let prefix = prefix_of(of, pod);
+        let alike = self.allocations.of_cut_name(pod).map(Packed::unpack);
+        alike.filter(move |other| prefix_of(&other.attachment, &other.pod) == prefix)
+    }
+
+    /// The addresses that wait for unknown guests, under identities that begin like this.
+    fn unknown_guests(&self, prefix: &str) -> Vec<AddressKey> {
         let mut places = Vec::new();
-        for (space, family, index) in state.family_indexes() {
-            let unknown =
-                index.cooling_for_prefix(&prefix).filter(|(it, _)| !state.has_workload(it));
-            for (_, number) in unknown.flat_map(|(_, all)| all) {
-                if index.cooling.get(number).is_some_and(|it| it.rank == Rank::Workload) {
+        for (space, family, index) in self.family_indexes() {
+            for (_, number) in index.cooling_for_prefix(prefix).flat_map(|(_, all)| all) {
+                if index.cooling.get(number).is_some_and(|it| self.waits_for_unknown_guest(it)) {
                     places.push(AddressKey {
                         space: space.to_owned(),
                         address: family.address(*number),
@@ -52,12 +99,66 @@ impl Apply<'_> {
                 }
             }
         }
-        places.iter().for_each(|place| self.end_wait(place));
+        places
+    }
+
+    /// Whether no launcher pod with this cut name runs. While a node has not reported, one may run there.
+    fn is_cut_name_gone(&self, of: &AttachmentKey, pod: &Pod) -> bool {
+        !self.is_recovering()
+            && !self.avoids_unreported()
+            && self.with_cut_name_of(of, pod).next().is_none()
+    }
+}
+
+impl Apply<'_> {
+    /// Ends these waits after the last launcher pod with the cut name.
+    pub(crate) fn end_waits_of_cut_name(&mut self, ended: &Allocation) {
+        if let Some(prefix) = prefix_of(&ended.attachment, &ended.pod)
+            && self.state.is_cut_name_gone(&ended.attachment, &ended.pod)
+        {
+            self.state.unknown_guests(&prefix).iter().for_each(|place| self.drop_wait(place));
+        }
+    }
+
+    /// The same for all names, since their last pods may have ended before a recovery.
+    pub(crate) fn end_waits_of_gone_cut_names(&mut self) {
+        for place in self.state.unknown_guests("") {
+            if let Some(Hold::Waiting { identity, cooling }) =
+                self.state.hold(&place.space, place.address)
+                && self.state.is_cut_name_gone(&cooling.attachment, &Pod::of_identity(&identity))
+            {
+                self.drop_wait(&place);
+            }
+        }
+    }
+
+    /// Lets the addresses wait that a ledger lists as kept, unless they have an owner or wait already.
+    pub(crate) fn wait_for_unknown_guests(&mut self, record: &ReportedAttachment) {
+        let Some(prefix) = prefix_of(&record.attachment, &record.pod) else { return };
+        for (reported, _) in &record.kept {
+            let place =
+                AddressKey { space: reported.space.clone(), address: reported.address.addr() };
+            let is_held = match self.state.hold(&place.space, place.address) {
+                Some(Hold::Owned(_)) => true,
+                Some(Hold::Waiting { cooling, .. }) => cooling.rank > Rank::Unproven,
+                _ => false,
+            };
+            if !is_held {
+                let cooling = Cooling {
+                    may_be_used: true,
+                    released: self.now(),
+                    until: self.now(),
+                    attachment: record.attachment.clone(),
+                    rank: Rank::Workload,
+                    waiter: Waiter::Identity(format!("{prefix}{ANY_END}")),
+                };
+                self.store_cooling(&place, cooling);
+            }
+        }
     }
 }
 
 /// How the identities of all pods with this cut name begin.
-fn prefix_of(one: &Allocation) -> Option<String> {
-    let name = cut_name(&one.pod.name)?;
-    Some(format!("{}/{}/{name}", one.attachment.node.cluster, one.pod.namespace))
+fn prefix_of(of: &AttachmentKey, pod: &Pod) -> Option<String> {
+    Some(format!("{}/{}/{}", of.node.cluster, pod.namespace, cut_name(&pod.name)?))
 }

@@ -29,7 +29,7 @@ impl State {
     }
 
     /// Whether the controller has recorded a workload.
-    pub fn has_workload(&self, workload: &str) -> bool {
+    pub(crate) fn has_workload(&self, workload: &str) -> bool {
         self.workloads.contains_key(workload)
     }
 
@@ -92,8 +92,8 @@ impl Apply<'_> {
     }
 
     /// For a pod that has just got its addresses. It would not return to the others that wait for this interface, so they must not
-    /// fill a pool.
-    pub(crate) fn note_start(&mut self, new: &Allocation) {
+    /// fill a pool. If it has chosen another address, they no longer wait at all.
+    pub(crate) fn note_start(&mut self, new: &Allocation, chosen: &[IpAddr]) {
         let identity = self.state.identity_of_one(new).filter(|_| self.state.has_version_5());
         let Some(identity) = identity else { return };
         if let Some(workload) = self.state.workload(new) {
@@ -109,16 +109,29 @@ impl Apply<'_> {
             let others =
                 index.iter().flat_map(|it| it.cooling_for(&identity, &new.attachment.ifname));
             for place in Vec::from_iter(others.map(|(_, it)| key(space, family.address(it)))) {
-                self.change_wait(&place, |old| Cooling { rank: Rank::Unproven, ..old });
+                if chosen.contains(&held.address.addr()) {
+                    self.drop_wait(&place);
+                } else {
+                    self.change_wait(&place, |old| Cooling { rank: Rank::Unproven, ..old });
+                }
             }
         }
     }
 
     /// The address then cools down as that of any other pod, counted from its release.
-    pub(super) fn end_wait(&mut self, place: &AddressKey) {
+    fn end_wait(&mut self, place: &AddressKey) {
         let Some(old) = self.cooling(place) else { return };
         self.end_cool_down(&place.space, place.address, None);
         self.store_cooling(place, Cooling { waiter: Waiter::Nobody, rank: Rank::Unproven, ..old });
+    }
+
+    /// The same for a pod that no longer needs the address, so the history records no loss.
+    pub(super) fn drop_wait(&mut self, place: &AddressKey) {
+        self.change_wait(place, |old| Cooling {
+            waiter: Waiter::Nobody,
+            rank: Rank::Unproven,
+            ..old
+        });
     }
 
     fn change_wait(&mut self, place: &AddressKey, change: impl FnOnce(Cooling) -> Cooling) {
@@ -135,7 +148,7 @@ impl Apply<'_> {
     }
 
     /// Stores a cool-down with the end that follows from it, unless that has passed.
-    fn store_cooling(&mut self, place: &AddressKey, cooling: Cooling) {
+    pub(super) fn store_cooling(&mut self, place: &AddressKey, cooling: Cooling) {
         let life_ms = self.state.life_ms(&place.space, place.address, &cooling);
         let until = cooling.released.plus_ms(life_ms);
         let lasts = life_ms > 0 && until > self.now();

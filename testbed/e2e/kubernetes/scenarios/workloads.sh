@@ -103,7 +103,7 @@ kubectl delete pod "$source"
 step "it stops, and its address waits"
 kubectl delete pod "$target"
 says "VirtualMachine default/$VM is deleted" quoratectl address show 10.20.0.5
-within 60 says 'wait for pods' kubectl events --for pod/other
+within 60 says '(3/15 used' kubectl events --for pod/other
 
 step "it is deleted, and the address comes back"
 kubectl delete virtualmachine "$VM"

@@ -1,10 +1,11 @@
 //! Addresses that stay with a name, from the plugin's configuration to what `quoratectl` shows.
 
 use anyhow::{Result, ensure};
-use quorate_proto::v1::ListAddressesRequest;
+use quorate_proto::v1::{self, ListAddressesRequest};
 use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::plugin::{CLUSTER, Call, Node, Plugin};
+use quorate_testbed::requests;
 use quorate_testbed::wait::until_true;
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
@@ -67,6 +68,53 @@ async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_force_releases_the_address_of_an_unknown_guest() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    let node = plugin(&cluster, "n1", json!({}))?;
+    let [source, target] =
+        ["aaaaa", "bbbbb"].map(|end| format!("virt-launcher-{}{end}", "x".repeat(44)));
+    assert_eq!(add(&node, "source", &source)?, "10.20.0.1");
+    add(&node, "target", &target)?;
+    node.delete("source")?;
+    let release = format!("address release 10.20.0.1 --owner shop/{source}");
+    let refused = format!("{:#}", cluster.ctl_line(&release).unwrap_err());
+    ensure!(refused.contains("If no such guest has it, add --force"), "{refused}");
+    shows(&cluster, &format!("{release} --force"), "no longer waits")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_answer_to_a_launcher_pod_with_a_cut_name_has_what_its_guest_may_use() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    cluster.create_pool("blue", RANGE).await?;
+    let launch = async |end: &str| {
+        let mut add = requests::allocate(&requests::attachment("n1", "blue", end), "blue");
+        add.pod = Some(requests::pod("shop", &format!("virt-launcher-{}{end}", "x".repeat(44))));
+        let kept =
+            cluster.client().allocate(add, PATIENCE).await?.allocation.unwrap_or_default().kept;
+        anyhow::Ok(Vec::from_iter(kept.into_iter().map(|it| it.cidr)))
+    };
+    launch("aaaaa").await?;
+    assert_eq!(launch("bbbbb").await?, ["10.20.0.1/24"]);
+    let del = requests::release(&requests::attachment("n1", "blue", "aaaaa"));
+    cluster.client().release(del, PATIENCE).await?;
+    assert_eq!(launch("ccccc").await?, ["10.20.0.1/24", "10.20.0.2/24"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_refusal_of_a_full_set_is_explained_with_that_set() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    cluster.create_pool("blue", RANGE).await?;
+    for (container, is_given) in [("first", true), ("second", false)] {
+        let mut add = requests::allocate(&requests::attachment("n1", "blue", container), "blue");
+        add.among = vec![v1::Among { first: "10.20.0.8".into(), last: "10.20.0.8".into() }];
+        add.pod = Some(requests::pod("shop", container));
+        assert_eq!(cluster.client().allocate(add, PATIENCE).await.is_ok(), is_given);
+    }
+    shows(&cluster, "explain shop/second", "maxSurge: 0. The set is 10.20.0.8.")
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<()> {
     let cluster = Cluster::single().await?;
     let vm = format!("{CLUSTER}/shop/virt-launcher-web");
@@ -76,7 +124,7 @@ async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<
         add(&node, "other", "web")?;
         assert_eq!(add(&node, name, &format!("virt-launcher-web-{name}"))?, "10.20.0.1");
     }
-    shows(&cluster, "address list -o wide", &format!("{vm} true - default 10.20.0.1"))?;
+    shows(&cluster, "address list -o wide", &format!("{vm} true - - default 10.20.0.1"))?;
     shows(&cluster, "address list --node bbbbb", "10.20.0.1 (shared)")?;
     shows(&cluster, "address show 10.20.0.1", "Shared with shop/virt-launcher-web-bbbbb on")?;
     let request = ListAddressesRequest { page_size: 1, ..ListAddressesRequest::default() };

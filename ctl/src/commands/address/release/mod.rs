@@ -52,7 +52,7 @@ pub(crate) struct Release {
     /// Do not ask. Prefer --owner, which also checks that the address has not changed hands
     #[arg(short, long)]
     yes: bool,
-    /// Release it at once, although the agent has not found the container to be gone
+    /// Release it at once, although the agent has not found the container to be gone, or a guest may use it
     #[arg(long)]
     force: bool,
 }
@@ -65,7 +65,8 @@ impl Verb for Release {
         let found = look_up(session, address, space).await?;
         let holders = Vec::from_iter(found.iter().cloned().flat_map(holders_of));
         if holders.is_empty() {
-            return waiting::end(session, address, &found, (owner.as_deref(), is_confirmed)).await;
+            return waiting::end(session, address, &found, (owner.as_deref(), is_confirmed, force))
+                .await;
         }
         let holder = choose(&holders, owner.as_deref())?;
         let can_confirm = is_confirmed || confirm::require_terminal().is_ok();
@@ -136,6 +137,10 @@ enum ReleaseError {
         "nothing was released: the agent reports, but has not checked the container in time. `quorate-agent status` on the node says why. If you are sure that the container is gone, add --force"
     )]
     NotChecked,
+    #[error(
+        "nothing was released: the guest of a virtual machine with a long name may use the address since a migration. If no such guest has it, add --force"
+    )]
+    MayBeOfGuest,
     #[error(
         "nothing was released: the holder lost {0} during the wait. `quoratectl address show {0}` shows its state"
     )]

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::{confirm, output};
+use quorate_proto::identity::describe_cut_name;
 use quorate_proto::v1;
 use quorate_text::view::{Style, View};
 use quorate_text::words::escape;
@@ -31,7 +32,7 @@ pub(super) async fn end(
     session: &Session,
     address: IpAddr,
     found: &[(String, v1::GetAddressResponse)],
-    (owner, is_confirmed): (Option<&str>, bool),
+    (owner, is_confirmed, force): (Option<&str>, bool, bool),
 ) -> Result<()> {
     let waits = found.iter().filter(|(_, it)| it.rest.is_some() && !it.identity.is_empty());
     let waits = Vec::from_iter(waits.map(|(space, it)| (space, it.identity.as_str())));
@@ -48,6 +49,11 @@ pub(super) async fn end(
         [] => return Err(ReleaseError::OtherOwner(all()).into()),
         _ => return Err(ReleaseError::Several(all()).into()),
     };
+    let mut rests =
+        found.iter().filter(|(it, _)| it == space).filter_map(|(_, it)| it.rest.as_ref());
+    if !force && rests.any(|it| it.workload == describe_cut_name(identity)) {
+        return Err(ReleaseError::MayBeOfGuest.into());
+    }
     if !is_confirmed {
         confirm::require_terminal().map_err(|_none| Error::Usage(NO_TERMINAL))?;
         let risk = format!(

@@ -167,7 +167,7 @@ impl Apply<'_> {
         self.store(&allocation);
         self.record_ranges(&attachment.network, &slots);
         self.note_first_add(&allocation);
-        self.note_start(&allocation);
+        self.note_start(&allocation, &request.requested);
         for assigned in &allocation.addresses {
             let address = assigned.address.addr();
             self.event(EventKind::Allocated, &assigned.pool, address, &allocation);

@@ -161,6 +161,9 @@ impl<'s, 'a> Search<'s, 'a> {
             });
         }
         match self.hold(choice, address) {
+            Some(Hold::Owned(owner)) if self.is_predecessor(&owner) => {
+                Err(Refusal::ReservedInUse { address, holder: owner.attachment.to_string() })
+            }
             Some(hold) => Err(Refusal::AddressTaken { address, holder: hold.to_string() }),
             None => Ok((slot, choice)),
         }
@@ -397,13 +400,13 @@ impl<'s, 'a> Search<'s, 'a> {
         cooling.map(|(number, it)| (it.rank, it.released, *number)).filter(is_allowed).min()
     }
 
-    /// Whether a choice may hand out a number. Ignores its present owner, and a cool-down of the lowest rank.
+    /// Whether a choice may hand out a number. Ignores its present owner, and a wait of the lowest rank unless the pod names a set.
     fn allows(&self, choice: &Choice, number: u128) -> bool {
         let rank = || self.rank_for_another(self.family_index(choice)?, number);
         choice.span.first <= number
             && number <= choice.span.last
             && self.blocked_up_to(choice, number).is_none()
-            && rank().is_none_or(|it| it == Rank::Unproven)
+            && rank().is_none_or(|it| it == Rank::Unproven && !self.has_set(choice))
     }
 
     /// The same for a pod that has no claim to the number.
@@ -442,7 +445,7 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         let reservation = index.reservation_over(number)?;
         // With a set, the choice excludes all that the pod does not name.
-        let has_set = self.request.among.iter().any(|it| Family::of(it.0) == choice.span.family);
+        let has_set = self.has_set(choice);
         let is_open = self.is_ours(reservation) || has_set && self.may_name(reservation);
         (!is_open).then(|| crate::model::number::number(reservation.spec.last))
     }

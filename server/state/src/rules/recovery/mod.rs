@@ -139,6 +139,7 @@ impl Apply<'_> {
         self.settle_all_subnets();
         (self.state.cluster.recovering, self.state.cluster.basis) = (None, None);
         self.end_waits_of_recovery();
+        self.end_waits_of_gone_cut_names();
         Ok(Done::Recovered)
     }
 

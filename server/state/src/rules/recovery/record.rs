@@ -53,7 +53,9 @@ impl Apply<'_> {
             made: own.map_or(stamp, |own| own.made),
             latest: own.map_or(stamp, |own| own.latest.max(stamp)),
             revision: self.at.revision,
-            made_wall_ms: own.map_or(self.at.wall_ms, |own| own.made_wall_ms),
+            made_wall_ms: (own.map(|own| own.made_wall_ms))
+                .or_else(|| self.state.start_of_cut_name(record))
+                .unwrap_or(self.at.wall_ms),
             addresses: Vec::new(),
             origin: Origin::Given,
             has_returned: own.is_some_and(|own| own.has_returned),
@@ -87,6 +89,9 @@ impl Apply<'_> {
         record: &ReportedAttachment,
         mut assign: impl FnMut(&mut Self, &ReportedAddress, Kept) -> Option<Assigned>,
     ) {
+        if self.state.has_unknown_guest(&record.pod) {
+            return self.wait_for_unknown_guests(record);
+        }
         for (reported, why) in &record.kept {
             if *why == Kept::Guest {
                 self.mark_for_guest(&record.attachment, reported);

@@ -179,9 +179,7 @@ impl Apply<'_> {
         if let Some(loser) =
             self.state.waits_for(&cooling).filter(|old| Some(*old) != new.as_deref())
         {
-            let mut parts = loser.rsplit('/').map(str::to_owned);
-            let (name, namespace) = parts.next().zip(parts.next()).unwrap_or_default();
-            let pod = Pod { namespace, name, ..Pod::default() };
+            let pod = Pod::of_identity(loser);
             let loser =
                 Allocation { attachment: cooling.attachment.clone(), pod, ..Allocation::default() };
             let pool = self.state.pools_of_address(space, address).into_iter().next();

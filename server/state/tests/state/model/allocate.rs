@@ -370,6 +370,7 @@ impl Model {
         let (kept, ask) = (self.reservation(space, address), request.ask);
         let is_named = ask.requested.contains(&address)
             || ask.among.iter().any(|(first, last)| (*first..=*last).contains(&address));
+        let has_set = ask.among.iter().any(|(first, _)| first.is_ipv4() == address.is_ipv4());
         let opens = |identity: Option<&str>| {
             fits(identity, &ask.pod)
                 || identity == Some("ns/*")
@@ -380,7 +381,9 @@ impl Model {
         !self.is_router(request, space, address)
             && !request.taken.iter().flatten().any(|(taken, _)| *taken == address)
             && kept.is_none_or(|r| opens(r.identity.as_deref()))
-            && self.rank_for_another(ask, space, address).is_none_or(|it| it == Rank::Unproven)
+            && self
+                .rank_for_another(ask, space, address)
+                .is_none_or(|it| it == Rank::Unproven && !has_set)
             && (kept.is_some()
                 || request.ask.requested.contains(&address)
                 || !self.is_only_on_request(request.ask, &request.slots, address))

@@ -106,6 +106,9 @@ impl Model {
                         == (Some(identity), &ask.attachment.ifname)
                 {
                     rest.rank = Rank::Unproven;
+                    if ask.requested.contains(&given.address) {
+                        rest.stop_waiting();
+                    }
                 }
             }
         }

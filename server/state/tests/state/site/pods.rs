@@ -91,7 +91,9 @@ impl Site {
         };
         let allocation = match self.say(&Command::Allocate(Box::new(add))) {
             Ok(Done::Allocated { allocation, .. }) => allocation,
-            Err(Refusal::Recovering | Refusal::AddressTaken { .. }) => return None,
+            Err(
+                Refusal::Recovering | Refusal::AddressTaken { .. } | Refusal::ReservedInUse { .. },
+            ) => return None,
             // The operator does what the refusal says, and the runtime will try again.
             Err(Refusal::PoolNotFound(_lost)) => {
                 self.declare(Some(0));

@@ -1,13 +1,12 @@
 //! Which pod has a right to an address: by a reservation, or because the address waits for it.
 
-use std::sync::Arc;
-
 use quorate_bugs::planted;
 
 use super::{Search, part_of};
 use crate::index::packed::Packed;
 use crate::index::space::FamilyIndex;
 use crate::model::command::Allocate;
+use crate::model::number::Family;
 use crate::model::outcome::Refusal;
 use crate::model::record::{Allocation, Rank, Reservation};
 use crate::rules::allocate::choice::Choice;
@@ -24,6 +23,29 @@ impl<'a> Search<'_, 'a> {
         (!is_ours).then_some(cooling.rank)
     }
 
+    /// Whether the pod names a set for the family of a choice.
+    pub(super) fn has_set(&self, choice: &Choice) -> bool {
+        self.request.among.iter().any(|(first, _)| Family::of(*first) == choice.span.family)
+    }
+
+    /// Whether this is an earlier pod of the same replica or virtual machine, which will release its addresses.
+    pub(super) fn is_predecessor(&self, owner: &Allocation) -> bool {
+        self.state.has_version_5()
+            && self.identity.is_some()
+            && self.state.identity_of_one(owner) == self.identity
+            && self.is_another(owner)
+    }
+
+    /// Whether an owner is neither this pod nor the source of its migration.
+    fn is_another(&self, owner: &Allocation) -> bool {
+        let Allocate { attachment, pod, .. } = self.request;
+        let is_same_pod = !pod.uid.is_empty() && owner.pod.uid == pod.uid;
+        !is_same_pod
+            && !is_same_container(&owner.attachment, attachment)
+            && (self.state.is_vm_start(self.request)
+                || !self.state.is_same_vm(attachment, pod, owner))
+    }
+
     /// Whether the pod gets the addresses of a reservation if it names them.
     pub(super) fn may_name(&self, reservation: &Reservation) -> bool {
         let Allocate { attachment, pod, .. } = self.request;
@@ -34,21 +56,13 @@ impl<'a> Search<'_, 'a> {
     /// Refuses a pod whose reserved address another pod has, unless a further one is there for it. The target of a migration
     /// must start beside its source.
     pub(super) fn check_reserved(&self, choices: &'a [Choice]) -> Result<(), Refusal> {
-        let Allocate { attachment, pod, .. } = self.request;
-        let is_another = |owner: &Arc<Allocation>| {
-            let is_same_pod = !pod.uid.is_empty() && owner.pod.uid == pod.uid;
-            !is_same_pod
-                && !is_same_container(&owner.attachment, attachment)
-                && (self.state.is_vm_start(self.request)
-                    || !self.state.is_same_vm(attachment, pod, owner))
-        };
         let in_use = |choice: &'a Choice| {
             let (space, index) =
                 (self.state.spaces.get(&choice.pool.space)?, self.family_index(choice)?);
             let own = self.names.iter().flat_map(|name| space.reservations_of(name));
             let lowest_in_use = own.filter_map(|it| part_of(choice, it)).filter_map(|part| {
                 index.owners.range(part.first..=part.last).find_map(|(number, owner)| {
-                    let owner = Some(Packed::unpack(owner)).filter(is_another)?;
+                    let owner = Some(Packed::unpack(owner)).filter(|it| self.is_another(it))?;
                     self.allows(choice, number).then_some((number, owner))
                 })
             });
