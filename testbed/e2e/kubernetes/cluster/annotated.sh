@@ -7,5 +7,6 @@ set -euo pipefail
 config=$(cat)
 entry=$(jq '.runtimeConfig["io.kubernetes.cri.pod-annotations"]["k8s.v1.cni.cncf.io/networks"] // "[{}]" | fromjson[0]' <<<"$config")
 CNI_IFNAME=$(jq -r '.interface // env.CNI_IFNAME' <<<"$entry")
+export CNI_IFNAME
 jq --argjson entry "$entry" 'del(.capabilities, .runtimeConfig) + {type: "macvlan", args: {cni: ($entry["cni-args"] // {})}}' \
   <<<"$config" | /opt/cni/bin/macvlan
