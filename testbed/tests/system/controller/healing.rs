@@ -24,13 +24,18 @@ pub(super) async fn start(replicas: usize) -> Result<(Site, Worker, Worker)> {
     prepare(Site::with_replicas(replicas).await?).await
 }
 
-pub(super) async fn prepare(site: Site) -> Result<(Site, Worker, Worker)> {
+pub(super) fn create_secrets(site: &Site) -> Result<()> {
     let mut hook = Command::new(site.cluster.binaries().ctl());
     output_of(hook.env("KUBECONFIG", site.api.kubeconfig("admin")).args([
         "hook",
         "--controller=heals",
         "prepare",
-    ]))?;
+    ]))
+    .map(drop)
+}
+
+pub(super) async fn prepare(site: Site) -> Result<(Site, Worker, Worker)> {
+    create_secrets(&site)?;
     site.cluster.create_pool("blue", RANGE).await?;
     for name in ["a", "b"] {
         site.create(

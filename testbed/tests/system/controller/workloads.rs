@@ -8,7 +8,7 @@ use quorate_testbed::wait::until_contains;
 use quorate_testbed::worker::Worker;
 use serde_json::json;
 
-use super::healing::until_problem;
+use super::healing::{HEALS, create_secrets, until_problem};
 use super::site::Site;
 use super::switched_off::{start_pod, try_pod};
 
@@ -103,17 +103,22 @@ async fn five_thousand_waiting_addresses_fit_into_100_mib_and_cause_no_writes() 
         anyhow::Ok(site.cluster.client().release(requests::release(&attachment), PATIENCE).await?)
     };
     stream::iter(0..5_000).map(run_once).buffer_unordered(8).try_for_each(async |_| Ok(())).await?;
-    site.start_controller("--interval=1s")?;
+    create_secrets(&site)?;
+    site.start_controller(&format!("--interval=1s {HEALS}"))?;
     site.rounds("statefulsets", "ok", 2).await?;
     let waiting = site.cluster.ctl_line("address list --cooling -o csv")?;
     assert_eq!(waiting.matches("after StatefulSet shop/db").count(), 5_000);
 
     // The first copy of the settings with these waits.
     site.rounds("settings", "ok", 2).await?;
-    let before = (site.cluster.status(0).await?.applied_index, site.metric("changes_total").await?);
+    let written = async || {
+        let secrets =
+            site.api.kubectl("-n kube-system get secrets -o jsonpath={..resourceVersion}")?;
+        anyhow::Ok((site.cluster.status(0).await?.applied_index, secrets))
+    };
+    let before = written().await?;
     site.rounds("statefulsets", "ok", 10).await?;
-    let after = (site.cluster.status(0).await?.applied_index, site.metric("changes_total").await?);
-    assert_eq!(after, before);
+    assert_eq!(written().await?, before);
     let peak_mib = site.peak_mib()?;
     println!("the controller has needed at most {peak_mib} MiB");
     ensure!(peak_mib < 100);

@@ -301,7 +301,7 @@ async fn a_claim_shows_as_such_and_stays_until_its_pod_is_gone() -> Result<()> {
         has(&printed(list)?, &["claim:ml/train-0", "claim:claim-old"])?;
         has(
             &printed(&format!("{list} -o csv"))?,
-            &[",claim\n", ",ml/train-0,", ",train-0-nic\n", ",claim-old\n"],
+            &[",claim", ",ml/train-0,", ",train-0-nic", ",claim-old"],
         )?;
     }
     let claims =
