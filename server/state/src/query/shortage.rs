@@ -292,7 +292,7 @@ impl State {
         let Span { family, first, last } = choice.span;
         let index = self.family_index(&choice.pool.space, family).filter(|_| first <= last)?;
         let cooling = index.cooling.range(first..=last).take(LOOKED_AT);
-        // Nobody can tell whether such a guest is gone, so its address is no advice.
+        // The guest may still run, so the advice must not name its address.
         let waits = |it: &Cooling| it.rank > Rank::Unproven && !self.waits_for_unknown_guest(it);
         let waiting = Vec::from_iter(cooling.filter(|(_, it)| waits(it)));
         let (oldest, _) = waiting.iter().min_by_key(|(_, it)| (it.rank, it.released))?;
