@@ -41,6 +41,8 @@ pub enum Bug {
     GivesWaitingAddress,
     /// The address of a launcher pod whose name was cut does not wait, although its guest may have migrated.
     ForgetsUnknownGuest,
+    /// Such an address does not wait after a loss of data, although the ledger of the target has it.
+    IgnoresUnknownGuestOfLedger,
     /// After a migration, the address of the last launcher pod waits for the virtual machine, and not that of the guest.
     WaitsWithSpare,
     /// A settings backup lacks the waits of workloads.

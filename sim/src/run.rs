@@ -4,7 +4,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use futures::future::{join, join_all, try_join};
+use futures::future::{Either, join, join_all, select, try_join};
 use quorate_state::{FORCED_REUSE_AFTER_MS, Record};
 
 use crate::cluster::Cluster;
@@ -117,7 +117,11 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     }
     if cluster.plan().healings > 0 {
         let stopped = Box::pin(cluster.stop_workloads()).await?;
-        Box::pin(cluster.heal_repeatedly()).await?;
+        let migration = Box::pin(cluster.migrate_in_outage(stopped.as_ref()));
+        match select(Box::pin(cluster.heal_repeatedly()), migration).await {
+            Either::Left((healed, _)) => healed?,
+            Either::Right(((), healing)) => healing.await?,
+        }
         Box::pin(cluster.taint_nodes()).await?;
         return Box::pin(cluster.want_addresses_of(stopped)).await;
     }

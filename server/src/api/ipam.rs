@@ -66,13 +66,12 @@ impl Handler for v1::AllocateRequest {
         }
         let doubt = doubt::about(edge, call, &allocation, vacancy).await;
         let vacated = vacancy == Vacancy::Vacated && doubt.is_none();
-        if is_cut(&allocation.pod.name)
-            && let Some(whole) =
-                edge.replica.machine.read(|state| state.with_unknown_guests(&allocation))
-        {
-            allocation = whole.into();
+        let mut answer = view::allocation(&allocation);
+        if is_cut(&allocation.pod.name) && !self.vm_start {
+            let guests = edge.replica.machine.read(|state| state.of_unknown_guests(&allocation));
+            answer.kept.extend(guests.iter().map(view::unowned));
         }
-        let allocation = Some(view::allocation(&allocation));
+        let allocation = Some(answer);
         let sources = sources.into_iter().map(|it| view::address_source(it).into()).collect();
         Ok(v1::AllocateResponse { header, allocation, fresh, sources, vacated, doubt })
     }

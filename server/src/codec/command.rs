@@ -532,6 +532,10 @@ fn record_of(
 ) -> Result<ReportedAttachment, Malformed> {
     let attachment = own_attachment(node, &field, &record.attachment)?;
     let addresses = reported_addresses(&field, &record.addresses, &record.spaces)?;
+    let kept = parse::each(format_args!("{field}.kept"), &record.kept, MAX_KEPT, |field, one| {
+        let why = if one.spare { Kept::Spare } else { Kept::Guest };
+        Ok((placed(field, &one.space, &one.cidr)?, why))
+    })?;
     Ok(ReportedAttachment {
         attachment,
         // Not `parse::stamp`, because records in a node's ledger can be older than its rules.
@@ -546,10 +550,11 @@ fn record_of(
         running: record.running,
         imported: record.imported,
         addresses,
-        kept: parse::each(format_args!("{field}.kept"), &record.kept, MAX_KEPT, |field, one| {
-            let why = if one.spare { Kept::Spare } else { Kept::Guest };
-            Ok((placed(field, &one.space, &one.cidr)?, why))
-        })?,
+        unowned: (kept.iter().zip(&record.kept))
+            .filter(|(_, one)| one.unowned)
+            .map(|((address, _), _)| address.clone())
+            .collect(),
+        kept,
         routers: routers(format_args!("{field}.routers"), &record.routers)?,
         pools: parse::each(
             format_args!("{field}.pools"),

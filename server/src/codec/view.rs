@@ -89,7 +89,12 @@ fn assigned(assigned: &Assigned) -> v1::Address {
 
 fn kept(held: &Assigned) -> v1::KeptAddress {
     let (cidr, space) = (held.address.to_string(), held.pool.space.clone());
-    v1::KeptAddress { cidr, space, spare: held.kept == Some(Kept::Spare) }
+    v1::KeptAddress { cidr, space, spare: held.kept == Some(Kept::Spare), unowned: false }
+}
+
+/// An address that the guest of a launcher pod with a cut name may use.
+pub fn unowned(held: &Assigned) -> v1::KeptAddress {
+    v1::KeptAddress { unowned: true, ..kept(held) }
 }
 
 /// An address that several pods have.

@@ -336,7 +336,12 @@ pub fn to_wire(record: &Record, gone: bool) -> v1::Claim {
             .kept
             .iter()
             .cloned()
-            .map(|Kept { cidr, space, spare }| v1::KeptAddress { cidr, space, spare })
+            .map(|Kept { cidr, space, spare, unowned }| v1::KeptAddress {
+                cidr,
+                space,
+                spare,
+                unowned,
+            })
             .collect(),
         routers: record.routers.iter().take(MAX_LIST).cloned().collect(),
     }

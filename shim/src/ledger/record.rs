@@ -84,7 +84,8 @@ impl Record {
             .addresses
             .iter()
             .flat_map(|held| held.routes.iter().map(|route| &route.gw).chain([&held.gateway]));
-        let kept = |v1::KeptAddress { cidr, space, spare }| Kept { cidr, space, spare };
+        let kept =
+            |v1::KeptAddress { cidr, space, spare, unowned }| Kept { cidr, space, spare, unowned };
         Record {
             routers: routers.filter(|router| !router.is_empty()).cloned().collect(),
             result: None,
@@ -191,6 +192,9 @@ pub struct Kept {
     pub space: String,
     /// Whether it was given for a migration.
     pub spare: bool,
+    /// Whether it may be that of another virtual machine with the same cut name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unowned: bool,
 }
 
 /// One address.

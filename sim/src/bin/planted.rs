@@ -55,6 +55,7 @@ fn may_show(bug: Bug, plan: &Plan) -> bool {
         | Bug::ReleasesHeardNode
         | Bug::GivesWaitingAddress
         | Bug::ForgetsUnknownGuest
+        | Bug::IgnoresUnknownGuestOfLedger
         | Bug::WaitsWithSpare
         | Bug::ForgetsWaits
         | Bug::PassesPredecessor => plan.healings > 0,

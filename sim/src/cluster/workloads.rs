@@ -1,6 +1,7 @@
 //! The pods of a StatefulSet and of a virtual machine stop in a small pool before the cluster loses its data. Afterwards,
 //! other pods want their addresses.
 
+use std::cell::Cell;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -100,7 +101,16 @@ pub struct Stopped {
     /// The first pod of a virtual machine with a cut name, and the running one that has its guest.
     unknown: [Pod; 2],
     /// That first pod has ended already.
-    has_migrated: bool,
+    has_migrated: Cell<bool>,
+}
+
+impl Stopped {
+    async fn end_migration(&self) {
+        if !self.has_migrated.get() {
+            self.unknown[0].stop(&self.node, false).await;
+            self.has_migrated.set(true);
+        }
+    }
 }
 
 async fn start(node: &Node, workload: &'static str, of_pod: Value) -> Result<Pod, GaveUp> {
@@ -132,11 +142,13 @@ impl Cluster {
         node.start_agent();
         let pods = start_workloads(&node).await?;
         self.set_workloads(false).await?;
-        let unknown =
-            [start(&node, CUT_NAME, json!({})).await?, start(&node, CUT_NAME, json!({})).await?];
+        let source = start(&node, CUT_NAME, json!({})).await?;
+        // The policy may have come since the start.
+        let of_target = if chance(50) { json!({"identity": "long"}) } else { json!({}) };
+        let unknown = [source, start(&node, CUT_NAME, of_target).await?];
         let last =
             start(&node, if chance(50) { WORKLOADS[1].1 } else { "job-1" }, json!({})).await?;
-        let has_migrated = chance(50);
+        let has_migrated = chance(30);
         let mut ended = vec![&pods[0], &pods[1], &last];
         ended.extend(has_migrated.then_some(&unknown[0]));
         for pod in &ended {
@@ -145,11 +157,18 @@ impl Cluster {
         if chance(30) {
             self.end(self.leader().as_slice(), Crash::Power, PATIENCE);
         }
-        let is_empty = |state: &State| {
-            ended.iter().all(|it| state.owners_of("default", it.address).next().is_none())
-        };
-        retry("wait for the releases", async || self.leader_knows(is_empty).then_some(())).await?;
-        Ok(Some(Stopped { node, pods, unknown, has_migrated }))
+        self.until_released(&ended).await?;
+        Ok(Some(Stopped { node, pods, unknown, has_migrated: has_migrated.into() }))
+    }
+
+    /// The migration may end while there is no leader. No copy of the settings then has the wait, but only the target's ledger.
+    pub async fn migrate_in_outage(&self, stopped: Option<&Stopped>) {
+        if let Some(stopped) = stopped.filter(|_| chance(60)) {
+            while self.leader().is_some() {
+                world::pause(20, 50).await;
+            }
+            stopped.end_migration().await;
+        }
     }
 
     /// Other pods fill the pool, and ask for the waiting addresses. Then the workloads start again, or are deleted.
@@ -157,12 +176,9 @@ impl Cluster {
     /// # Errors
     /// A pod does not start, as if batch jobs had filled the pool or a deleted workload had kept its address.
     pub async fn want_addresses_of(&self, stopped: Option<Stopped>) -> Result<(), GaveUp> {
-        let Some(Stopped { node, pods, unknown: [source, target], has_migrated }) = &stopped else {
-            return Ok(());
-        };
-        if !has_migrated {
-            source.stop(node, false).await;
-        }
+        let Some(stopped) = stopped else { return Ok(()) };
+        stopped.end_migration().await;
+        let Stopped { node, pods, unknown: [source, target], .. } = &stopped;
         let waiting = [&pods[0], &pods[1], source];
         world::sleep(Duration::from_millis(FORCED_REUSE_AFTER_MS * 11 / 10)).await;
         let mut others = vec![start(node, "job-2", json!({})).await?];
@@ -188,8 +204,9 @@ impl Cluster {
             self.record_step(RETURNED);
             return Ok(());
         }
-        self.set_workloads(true).await?;
         target.stop(node, chance(30)).await;
+        self.until_released(&[target]).await?;
+        self.set_workloads(true).await?;
         for _ in others.len()..SIZE {
             start(node, "web-", json!({})).await?;
         }
@@ -197,8 +214,16 @@ impl Cluster {
         Ok(())
     }
 
+    async fn until_released(&self, pods: &[&Pod]) -> Result<(), GaveUp> {
+        let is_empty = |state: &State| {
+            pods.iter().all(|it| state.owners_of("default", it.address).next().is_none())
+        };
+        retry("wait for the releases", async || self.leader_knows(is_empty).then_some(())).await
+    }
+
     async fn set_workloads(&self, are_deleted: bool) -> Result<(), GaveUp> {
-        let names = WORKLOADS.map(|(name, _)| name.to_owned()).to_vec();
+        let mut names = WORKLOADS.map(|(name, _)| name.to_owned()).to_vec();
+        names.push("steady/virt-launcher-long".into());
         let (existing, deleted) =
             if are_deleted { (Vec::new(), names) } else { (names, Vec::new()) };
         let send = async |wire| {

@@ -248,7 +248,7 @@ pub struct KeptAddress {
 }
 
 impl From<v1::KeptAddress> for KeptAddress {
-    fn from(v1::KeptAddress { cidr, space, spare }: v1::KeptAddress) -> KeptAddress {
+    fn from(v1::KeptAddress { cidr, space, spare, .. }: v1::KeptAddress) -> KeptAddress {
         KeptAddress { cidr, space, spare }
     }
 }

@@ -13,8 +13,8 @@ use crate::index::hold::Hold;
 use crate::index::packed::Packed;
 use crate::index::state::State;
 use crate::index::vm::is_of_unknown_vm;
-use crate::model::command::ReportedAttachment;
-use crate::model::record::{Allocation, Cooling, Rank, Waiter};
+use crate::model::command::{ReportedAddress, ReportedAttachment};
+use crate::model::record::{Allocation, Assigned, Cooling, Rank, Waiter};
 use crate::model::types::{AddressKey, AttachmentKey, Kept, Pod};
 use crate::rules::apply::Apply;
 use crate::rules::guests::{has, is_same_container, kept};
@@ -30,20 +30,22 @@ impl State {
             .is_some_and(|it| it.rsplit('/').next().is_some_and(is_cut) && !self.has_workload(it))
     }
 
-    /// The allocation for the pod's ledger. It lists as kept what the pod's guest may use, so that a recovery learns of it.
-    /// `None` for the pods of known virtual machines, which own such addresses, and for all other pods.
-    pub fn with_unknown_guests(&self, own: &Allocation) -> Option<Allocation> {
-        if !self.has_unknown_guest(&own.pod) {
-            return None;
-        }
+    /// What the guest of a launcher pod with a cut name may use, although the pod does not own it. Its ledger gets these
+    /// addresses, so that a recovery learns of them.
+    pub fn of_unknown_guests(&self, own: &Allocation) -> Vec<Assigned> {
+        let prefix = prefix_of(&own.attachment, &own.pod).filter(|_| self.has_version_5());
+        let Some(prefix) = prefix else { return Vec::new() };
         let mut alike = Vec::from_iter(self.with_cut_name_of(&own.attachment, &own.pod));
-        alike.retain(|other| !is_same_container(&other.attachment, &own.attachment));
+        alike.retain(|other| {
+            !is_same_container(&other.attachment, &own.attachment)
+                && (is_of_unknown_vm(&own.pod) || is_of_unknown_vm(&other.pod))
+        });
         // The source of a migration is more likely one that has started late.
         alike.sort_by_key(|other| std::cmp::Reverse(other.made_wall_ms));
         let owned = alike.iter().flat_map(|other| other.own());
         let owned =
             owned.map(|it| AddressKey { space: it.pool.space.clone(), address: it.address.addr() });
-        let waiting = self.unknown_guests(&prefix_of(&own.attachment, &own.pod)?);
+        let waiting = self.unknown_guests(&prefix);
         let as_kept = |AddressKey { space, address }| {
             let near =
                 own.own().find(|it| it.pool.space == space && it.address.contains(&address))?;
@@ -51,14 +53,13 @@ impl State {
             Some(kept(net, near.pool.clone(), Kept::Guest))
                 .filter(|it| !has(own.addresses.iter(), it))
         };
-        let mut whole = own.clone();
-        whole.addresses.extend(waiting.into_iter().chain(owned).filter_map(as_kept).take(MAX_KEPT));
-        Some(whole)
+        let room = MAX_KEPT.saturating_sub(own.kept().count());
+        waiting.into_iter().chain(owned).filter_map(as_kept).take(room).collect()
     }
 
-    /// Whether these rules apply to a pod.
-    pub(crate) fn has_unknown_guest(&self, pod: &Pod) -> bool {
-        self.has_version_5() && is_of_unknown_vm(pod)
+    /// Whether an address that a ledger lists as kept is one of those. A plugin of 0.4.0 does not mark them.
+    pub(crate) fn is_unowned(&self, record: &ReportedAttachment, kept: &ReportedAddress) -> bool {
+        self.has_version_5() && (is_of_unknown_vm(&record.pod) || record.unowned.contains(kept))
     }
 
     /// Whether a launcher pod with the same cut name has started since this one, which has ended.
@@ -73,7 +74,10 @@ impl State {
     /// When a reported pod counts as started, if the order matters. Reports do not tell it, so the pod ties with the oldest one.
     pub(crate) fn start_of_cut_name(&self, record: &ReportedAttachment) -> Option<u64> {
         let alike = self.with_cut_name_of(&record.attachment, &record.pod);
-        alike.map(|it| it.made_wall_ms).min().filter(|_| self.has_unknown_guest(&record.pod))
+        alike
+            .map(|it| it.made_wall_ms)
+            .min()
+            .filter(|_| self.has_version_5() && is_of_unknown_vm(&record.pod))
     }
 
     fn with_cut_name_of(
@@ -120,7 +124,7 @@ impl Apply<'_> {
         }
     }
 
-    /// The same for all names, since their last pods may have ended before a recovery.
+    /// The same for all names, since their last pods may have ended before all nodes had reported.
     pub(crate) fn end_waits_of_gone_cut_names(&mut self) {
         for place in self.state.unknown_guests("") {
             if let Some(Hold::Waiting { identity, cooling }) =
@@ -132,28 +136,30 @@ impl Apply<'_> {
         }
     }
 
-    /// Lets the addresses wait that a ledger lists as kept, unless they have an owner or wait already.
-    pub(crate) fn wait_for_unknown_guests(&mut self, record: &ReportedAttachment) {
+    /// Lets an address of a ledger wait, unless it has an owner or waits already.
+    pub(crate) fn wait_for_unknown_guest(
+        &mut self,
+        record: &ReportedAttachment,
+        kept: &ReportedAddress,
+    ) {
         let Some(prefix) = prefix_of(&record.attachment, &record.pod) else { return };
-        for (reported, _) in &record.kept {
-            let place =
-                AddressKey { space: reported.space.clone(), address: reported.address.addr() };
-            let is_held = match self.state.hold(&place.space, place.address) {
-                Some(Hold::Owned(_)) => true,
-                Some(Hold::Waiting { cooling, .. }) => cooling.rank > Rank::Unproven,
-                _ => false,
+        let place = AddressKey { space: kept.space.clone(), address: kept.address.addr() };
+        let is_held = match self.state.hold(&place.space, place.address) {
+            Some(Hold::Owned(_)) => true,
+            Some(Hold::Waiting { cooling, .. }) => cooling.rank > Rank::Unproven,
+            _ => false,
+        };
+        planted!(IgnoresUnknownGuestOfLedger => let is_held = true);
+        if !is_held {
+            let cooling = Cooling {
+                may_be_used: true,
+                released: self.now(),
+                until: self.now(),
+                attachment: record.attachment.clone(),
+                rank: Rank::Workload,
+                waiter: Waiter::Identity(format!("{prefix}{ANY_END}")),
             };
-            if !is_held {
-                let cooling = Cooling {
-                    may_be_used: true,
-                    released: self.now(),
-                    until: self.now(),
-                    attachment: record.attachment.clone(),
-                    rank: Rank::Workload,
-                    waiter: Waiter::Identity(format!("{prefix}{ANY_END}")),
-                };
-                self.store_cooling(&place, cooling);
-            }
+            self.store_cooling(&place, cooling);
         }
     }
 }

@@ -29,6 +29,7 @@ impl Apply<'_> {
         let outcome = apply.command(command, previous);
         if has_avoided && !apply.state.avoids_unreported() {
             apply.update_all_cool_downs();
+            apply.end_waits_of_gone_cut_names();
         }
         apply.remove_unassigned_subnets();
         (outcome, apply.finish())

@@ -86,18 +86,21 @@ async fn only_force_releases_the_address_of_an_unknown_guest() -> Result<()> {
 async fn the_answer_to_a_launcher_pod_with_a_cut_name_has_what_its_guest_may_use() -> Result<()> {
     let cluster = Cluster::single().await?;
     cluster.create_pool("blue", RANGE).await?;
-    let launch = async |end: &str| {
+    let launch = async |end: &str, vm: Option<&str>| {
         let mut add = requests::allocate(&requests::attachment("n1", "blue", end), "blue");
-        add.pod = Some(requests::pod("shop", &format!("virt-launcher-{}{end}", "x".repeat(44))));
+        let pod = requests::pod("shop", &format!("virt-launcher-{}{end}", "x".repeat(44)));
+        add.pod = Some(v1::Pod { identity: vm.map(str::to_owned), ..pod });
         let kept =
             cluster.client().allocate(add, PATIENCE).await?.allocation.unwrap_or_default().kept;
-        anyhow::Ok(Vec::from_iter(kept.into_iter().map(|it| it.cidr)))
+        anyhow::Ok(Vec::from_iter(kept.into_iter().filter(|it| it.unowned).map(|it| it.cidr)))
     };
-    launch("aaaaa").await?;
-    assert_eq!(launch("bbbbb").await?, ["10.20.0.1/24"]);
+    launch("aaaaa", None).await?;
+    assert_eq!(launch("bbbbb", None).await?, ["10.20.0.1/24"]);
     let del = requests::release(&requests::attachment("n1", "blue", "aaaaa"));
     cluster.client().release(del, PATIENCE).await?;
-    assert_eq!(launch("ccccc").await?, ["10.20.0.1/24", "10.20.0.2/24"]);
+    let of_unknown_vms = ["10.20.0.1/24", "10.20.0.2/24"];
+    assert_eq!(launch("ccccc", Some("one")).await?, of_unknown_vms);
+    assert_eq!(launch("ddddd", Some("other")).await?, of_unknown_vms);
     Ok(())
 }
 

@@ -157,8 +157,8 @@ mod tests {
             let words = Vec::from_iter(text.split(' '));
             let kept = words.get(4).map(|&kind| v1::KeptAddress {
                 cidr: format!("{}/24", words[0]),
-                space: String::new(),
                 spare: kind == "spare",
+                ..Default::default()
             });
             let (network, ifname) = (words[1].into(), words[2].into());
             let allocation = Some(v1::Allocation {

@@ -65,6 +65,8 @@ pub struct ReportedAttachment {
     pub addresses: Vec<ReportedAddress>,
     /// The addresses that it keeps for a guest.
     pub kept: Vec<(ReportedAddress, Kept)>,
+    /// Those of them that may belong to another virtual machine with the same cut name.
+    pub unowned: Vec<ReportedAddress>,
     /// Its gateways and next hops.
     pub routers: Vec<IpAddr>,
     /// The gateway of each address, as far as it is known.

@@ -89,10 +89,11 @@ impl Apply<'_> {
         record: &ReportedAttachment,
         mut assign: impl FnMut(&mut Self, &ReportedAddress, Kept) -> Option<Assigned>,
     ) {
-        if self.state.has_unknown_guest(&record.pod) {
-            return self.wait_for_unknown_guests(record);
-        }
         for (reported, why) in &record.kept {
+            if self.state.is_unowned(record, reported) {
+                self.wait_for_unknown_guest(record, reported);
+                continue;
+            }
             if *why == Kept::Guest {
                 self.mark_for_guest(&record.attachment, reported);
             }

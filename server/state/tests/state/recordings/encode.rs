@@ -375,6 +375,7 @@ fn record(one: &ReportedAttachment) -> v1::Claim {
         cidr: kept.address.to_string(),
         space: kept.space.clone(),
         spare: *why == Kept::Spare,
+        unowned: one.unowned.contains(kept),
     });
     message!(v1::Claim {
         attachment: view::attachment(&one.attachment),

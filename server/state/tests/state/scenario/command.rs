@@ -62,7 +62,7 @@ use super::{Runner, placement, show, state_of};
 
 const WHO: [&str; 7] = ["node", "container", "if", "network", "space", "machine", "stamp"];
 /// The other words of a report that name no container.
-const OF_REPORT: &str = "pod identity uid boot more waits unclear gone running begun imported foreign opened kept spare \
+const OF_REPORT: &str = "unowned pod identity uid boot more waits unclear gone running begun imported foreign opened kept spare \
                          routers gateway began pool retirements";
 
 impl Runner {
@@ -308,7 +308,8 @@ impl Runner {
             Ok(all.map(|address| ReportedAddress { space: space.clone(), address }).collect())
         };
         let mut kept = Vec::new();
-        for (name, why) in [("kept", Kept::Guest), ("spare", Kept::Spare)] {
+        for (name, why) in [("kept", Kept::Guest), ("spare", Kept::Spare), ("unowned", Kept::Guest)]
+        {
             kept.extend(reported(name)?.into_iter().map(|one| (one, why)));
         }
         let records = words.pairs.iter().filter(|(name, _)| !others.contains(name));
@@ -326,6 +327,7 @@ impl Runner {
                     imported: words.has("imported"),
                     addresses: reported(container)?,
                     kept: kept.clone(),
+                    unowned: reported("unowned")?,
                     routers: words.list("routers")?,
                     pools: words.list("pool")?,
                     gateways: words.list("gateway")?.into_iter().map(Some).collect(),

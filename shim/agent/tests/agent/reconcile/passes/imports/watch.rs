@@ -121,6 +121,7 @@ async fn a_record_forgets_a_kept_address_only_if_it_is_a_spare_that_a_whole_clus
         cidr: format!("10.0.0.{last}/24"),
         space: "default".into(),
         spare,
+        unowned: false,
     };
     let (guest, spare, next) = (kept(7, false), kept(8, true), kept(9, true));
     let reported_after = async |listed: &[&v1::KeptAddress]| {
