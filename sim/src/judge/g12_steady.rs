@@ -21,7 +21,8 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     // A backup or a report may have brought back another owner of the source's address. The target only keeps it then.
     let may_be_disputed = |source, has: &BTreeSet<IpAddr>| {
         let had_it = |pod| history.addresses_given_to(pod).iter().any(|it| has.contains(it));
-        history.may_return(source) || history.released_by_operator.iter().any(had_it)
+        let renamed = history.of_renamed_nodes().filter(|pod| !history.may_share(attachment, pod));
+        history.may_return(source) || history.released_by_operator.iter().chain(renamed).any(had_it)
     };
     let only_keeps = |has| history.kept.get(attachment).is_some_and(|kept| kept.is_superset(has));
     let others = history

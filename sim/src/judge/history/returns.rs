@@ -43,6 +43,13 @@ impl RunHistory {
             || self.under_earlier_name(attachment).is_some()
     }
 
+    /// The attachments whose nodes have got another name since. A report that is older than their DEL records them under that name.
+    pub(in crate::judge) fn of_renamed_nodes(&self) -> impl Iterator<Item = &Attachment> {
+        let renamed =
+            BTreeSet::from_iter(self.adds.keys().filter_map(|it| it.node.strip_suffix(RENAMED)));
+        self.adds.keys().filter(move |it| renamed.contains(it.node.as_str()))
+    }
+
     /// The same attachment under the name that its node had at its first ADD, if that was another one.
     pub(in crate::judge) fn under_earlier_name(
         &self,
