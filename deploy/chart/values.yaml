@@ -28,6 +28,9 @@ server:
   replicas: 3
   # -- Never run two replicas on one node. Turn this off only to try Quorate on fewer than three nodes.
   spread: true
+  # -- Let a network's `range` create its pool. Turn this off if tenants may write network definitions: a range then works
+  # only if a pool has that network.
+  rangesCreatePools: true
   # -- Listen on IPv6. Needed if that is the first address family of the pod network.
   ipv6: false
   # -- Run no replicas, and join those of another Quorate, such as `[quorate-0=10.0.0.10:30760, …]`. List all of them,
@@ -135,7 +138,7 @@ controller:
   # -- Number of its pods. Unset, it has two where several replicas are spread over nodes, and one otherwise.
   # @ {type: [integer, "null"], minimum: 1, maximum: 3}
   replicas: null
-  # -- Install the CRDs Pool and Reservation, and make Quorate match their objects.
+  # -- Install the CRDs, make Quorate match the Pool and Reservation objects, and show its state in the statuses.
   # @ {type: [boolean, "null"]}
   pools: true
   # -- Copy the labels of nodes that pools use.

@@ -32,7 +32,7 @@ JOINED = "clusterName=east,server.external={a=10.0.0.1:7600,b=[fd00::2]:7600,c=1
 # Values that an installation of the last release lacks if it was always upgraded with `--reuse-values`.
 REUSED = ",".join(f"{key}=null" for key in (
     "nodes.multusCniDir", "backup", "enrolment", "tls.refuse", "server.external", "server.hostNetwork", "server.clusterIPs",
-    "server.expose", "controller", "dra", "nodes.kubeletDir", "server.storage.type"))
+    "server.expose", "controller", "dra", "nodes.kubeletDir", "server.storage.type", "server.rangesCreatePools"))
 # Where the container runtime of k3s looks for plugins.
 K3S_PLUGINS = {"k3s": "/var/lib/rancher/k3s/data/cni", "k3s-no-flannel": "/opt/cni/bin",
                "k3s-old": "/var/lib/rancher/k3s/data/current/bin"}
@@ -53,6 +53,7 @@ VARIANTS = {
     ON_CLAIM: set(),
     f"{IN_S3},nodes.layout=openshift": set(),
     f"{ON_CLAIM},tls.method=certManager": {"binaries_accept_their_settings"},
+    "server.rangesCreatePools=false": set(),
     CONTROLLER: set(),
     NO_CONTROLLER: set(),
     f"{CONTROLLER},controller.healing.enabled=false": set(),
@@ -202,6 +203,8 @@ def the_controller_has_only_its_own_rights(objects: Objects, facts: SimpleNamesp
               if role["metadata"]["name"].startswith(controller.name) for right in role["rules"]
               for resource in right["resources"] for verb in set(right["verbs"]) - {"get", "list", "watch"}}
     of_pools = {(f"{kind}{part}", "patch") for kind in ("pools", "reservations") for part in ("", "/status")}
+    of_pools |= {(kind + part, verb) for kind in ("undeclaredranges", "quorateclusters")
+                 for part, verb in (("", "create"), ("/status", "patch"))} | {("undeclaredranges", "delete")}
     of_names = {("endpointslices", verb) for verb in ("create", "update", "delete") if "--names" in arguments}
     of_healing = {(kind, "delete") for kind in ("pods", "persistentvolumeclaims") if "--no-healing" not in arguments}
     if not writes <= {("events", "create"), ("secrets", "update"), *of_names, *of_healing,
@@ -211,8 +214,8 @@ def the_controller_has_only_its_own_rights(objects: Objects, facts: SimpleNamesp
            for right in role["rules"] if "delete" in right["verbs"]):
         yield f"{controller} may delete more than the pods and claims of the replicas"
     kept = [annotations(o).get("helm.sh/resource-policy") for o in objects.kind("CustomResourceDefinition")]
-    if kept != ([] if "--no-pools" in arguments else ["keep", "keep"]):
-        yield "there must be two CRDs that outlast an uninstall if the controller manages pools, and none otherwise"
+    if kept != ([] if "--no-pools" in arguments else ["keep"] * 4):
+        yield "there must be four CRDs that outlast an uninstall if the controller manages pools, and none otherwise"
     if not objects.kind("StatefulSet"):
         return
     cluster = objects.server.environment("quorate-0")["QUORATE_POOL_CONTROLLER"]
@@ -355,6 +358,8 @@ def problems(variants, overlays, facts):
     old = chart.render("", chart.BEFORE_TOKENS)
     if "token" in old.agent.volumes() or {enrolment_of(job) for job in jobs(old)} != {"always"}:
         yield "before Kubernetes 1.30, nodes must get the shared certificate and no token"
+    if "isCIDR" in str(old.kind("CustomResourceDefinition")) or "isCIDR" not in str(variants[""].kind("CustomResourceDefinition")):
+        yield "the CRDs must have the rules about addresses, but only from Kubernetes 1.31 on"
     # Argo CD compares renderings, and knows nothing but the first install.
     if chart.render("", "--is-upgrade").all != variants[""].all:
         yield "the chart gives other objects when it is rendered again"

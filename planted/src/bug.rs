@@ -83,6 +83,8 @@ pub enum Bug {
     LeavesLimitsOpen,
     /// A pool for some labels fits a node whose labels are not known.
     TakesUnknownLabelsForAny,
+    /// The same for a namespace.
+    TakesUnknownNamespaceForAny,
     /// A node can get the subnet of another one while that has no pods in it.
     AssignsIdleSubnet,
     /// A deleted node loses a subnet in which its pods still run.

@@ -77,6 +77,17 @@ pub const CONFLICT_NOTE: &str = "used without owning it, end that and then delet
 /// raised to this one.
 pub const LOWEST_VERSION: u32 = 4;
 
+impl v1::PoolSpec {
+    /// The labels that it asks of a namespace.
+    pub fn namespace_labels(&self) -> &[v1::LabelValues] {
+        let selector = self.selection.as_ref().and_then(|it| it.namespace_selector.as_ref());
+        selector.map_or(&[], |it| &it.labels)
+    }
+}
+
+/// The value of a label that a namespace is known to lack. Kubernetes does not allow it as a value.
+pub const LACKING: &str = "-";
+
 /// Whether a reservation with this note keeps back an address that a container uses without owning it.
 pub fn is_conflict_note(note: &str) -> bool {
     note.contains(CONFLICT_NOTE)

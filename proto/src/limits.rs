@@ -74,3 +74,9 @@ pub const MAX_ANSWERS_OF_MAC: usize = 16;
 pub const MAX_ANSWERS: usize = 1_024;
 /// Most retired machines that a node keeps for a recovery.
 pub const MAX_RETIREMENTS: usize = 64;
+
+/// Most namespaces whose labels the cluster keeps.
+pub const MAX_NAMESPACES: usize = 100_000;
+
+/// Most namespaces in one call, so that it is not too large even with the longest labels.
+pub const MAX_NAMESPACES_AT_ONCE: usize = 64;

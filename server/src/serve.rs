@@ -192,6 +192,7 @@ fn configure(edge: &mut Edge, settings: &Settings) {
     edge.set_min_silence(Duration::from_secs(settings.min_silence_s));
     edge.checks = Checks::new(Duration::from_secs(settings.wait_for_agents_s));
     edge.expects_backup_s = settings.backup_max_age_s;
+    edge.ranges_create_pools = settings.ranges_create_pools;
     edge.controllers = Controllers::expecting(settings.expected_controller.clone());
     if !settings.healing_controller.is_empty() {
         // Pods can call an empty replica before the controller does.

@@ -111,7 +111,11 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_END_SHARED_CERTIFICATE_S", value_name = "S", default_value_t = 300)]
     pub end_shared_certificate_s: u64,
 
-    /// The Kubernetes cluster whose controller may change pools and reservations. Empty for none.
+    /// With false, a network's range works only if a pool has that network already. Needs cluster version 5.
+    #[arg(long, env = "QUORATE_RANGES_CREATE_POOLS", value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+    pub ranges_create_pools: bool,
+
+    /// The Kubernetes cluster whose controller may change pools and reservations, and read all that a viewer may. Empty for none.
     #[arg(long, env = "QUORATE_POOL_CONTROLLER", value_name = "CLUSTER", default_value = "")]
     pub pool_controller: String,
 

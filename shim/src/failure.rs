@@ -2,6 +2,8 @@
 //!
 //! A message reads `REASON pool NAME: remedy (details)`. Pod events may be cut, so the first 120 characters hold the
 //! reason, the pool and the remedy. An event also shows the error's field `details`, which must not repeat the message.
+//!
+//! Tenants read these events. So a message names no pod of another namespace, and commands for the admin go into `details`.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -21,8 +23,10 @@ pub const LOST_DATA: &str =
     "the cluster has earlier addresses for this interface than the node, so it has lost data";
 /// Most characters of the pool names in a message, to leave room for reason and remedy in the first 120.
 const LABEL_CHARS: usize = 32;
-/// Most characters of the holder of an address. In its place, a node may get a command with an IPv6 address.
+/// Most characters of the holder of an address.
 const HOLDER_CHARS: usize = 100;
+/// How a command begins that a tenant cannot run.
+const COMMAND: &str = "`quoratectl";
 
 /// An ADD failed. `pools` are those that it requested. `breaker_open_for` is how long calls will still be cut short
 /// if this one was (see [`crate::breaker`]).
@@ -45,8 +49,14 @@ pub fn of_call(error: &CallError) -> Failure {
 
 /// An ADD failed because of something on this node, not in the cluster.
 pub fn of_node(reason: &'static str, pools: &str, remedy: &str, error: &dyn Display) -> Failure {
-    let msg = message(&format!("{reason} {}", pool(pools)), remedy, &error.to_string());
-    Failure::new(Code::TryAgain, msg).because(reason)
+    let (remedy, for_admin) = divided(remedy, None);
+    let msg = message(&format!("{reason} {}", pool(pools)), &remedy, &error.to_string());
+    let failure = Failure::new(Code::TryAgain, msg).because(reason);
+    if for_admin.is_empty() {
+        failure
+    } else {
+        failure.with_details(for_admin.trim_end().to_owned())
+    }
 }
 
 /// Another verb failed because of something on this node.
@@ -57,6 +67,19 @@ pub fn of_node_call(
     error: &dyn Display,
 ) -> Failure {
     Failure::new(code, message(reason, remedy, &error.to_string())).because(reason)
+}
+
+/// The remedy for the pod's owner, and the sentences for `details`. A remedy with a command begins with its cause, if it has one.
+fn divided(remedy: &str, particulars: Option<&str>) -> (String, String) {
+    let (own, command) = match remedy.split_once(": ") {
+        _ if !remedy.contains(COMMAND) => (remedy.to_owned(), None),
+        Some((cause, command)) => (format!("{cause}: tell your admin"), Some(command)),
+        None => ("tell your admin".to_owned(), Some(remedy)),
+    };
+    let rest = String::from_iter(
+        command.into_iter().chain(particulars).map(|it| format!("{}. ", it.trim_end_matches('.'))),
+    );
+    (own, if rest.contains(COMMAND) { format!("For the admin: {rest}") } else { rest })
 }
 
 fn message(start: &str, remedy: &str, details: &str) -> String {
@@ -87,13 +110,13 @@ fn failure(error: &CallError, subject: &str, cut_short: Option<&str>) -> Failure
         Some(cut_short) => format!("{cut_short}; {details}"),
         None => details,
     };
-    let msg = message(&format!("{reason}{subject}"), remedy, &details);
-    let rest = particulars(error, remedy).map(|text| format!("{text} ")).unwrap_or_default();
+    let (remedy, rest) = divided(remedy, particulars(error, remedy).as_deref());
+    let msg = message(&format!("{reason}{subject}"), &remedy, &details);
     Failure::new(code(error), msg).because(reason).with_details(rest + &origin(error))
 }
 
 /// The part of the service's message that the plugin's own message lacks.
-fn particulars<'a>(error: &'a CallError, remedy: &str) -> Option<&'a str> {
+fn particulars(error: &CallError, remedy: &str) -> Option<String> {
     let text = match error.reason? {
         // The message has the counts, then the remedy, then names and commands.
         Reason::PoolExhausted if !is_unfit(error) => {
@@ -103,9 +126,27 @@ fn particulars<'a>(error: &'a CallError, remedy: &str) -> Option<&'a str> {
         Reason::NoLeader | Reason::NoMajority | Reason::DiskFull | Reason::StorageFailed => {
             &error.message
         }
+        Reason::AddressTaken | Reason::GatewayInUse if holder(error).is_none() => {
+            &format!("`quoratectl address show {}` names the owner", error.metadata.get("address")?)
+        }
+        Reason::AddressIsGateway => {
+            "if the pod is the router, run `quoratectl pool update --allocate-gateway` with its pool"
+        }
         _ => "",
     };
-    Some(text).filter(|text| !text.is_empty())
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+/// What has an address, unless that may be a pod. Their names have a slash, and the cluster may have put a command in their place.
+fn holder(error: &CallError) -> Option<String> {
+    let holder =
+        error.metadata.get("holder").filter(|it| !it.contains('/') && !it.contains(COMMAND))?;
+    // Its note may name anybody.
+    Some(if holder.starts_with("reservation ") {
+        "a reservation".to_owned()
+    } else {
+        excerpt(holder, HOLDER_CHARS)
+    })
 }
 
 /// Which replica the error is from, and whether the call may have had an effect.
@@ -168,7 +209,7 @@ fn remedy(error: &CallError) -> &'static str {
         Reason::StaleEpoch => "if this persists, delete the file `epoch` in the state folder",
         Reason::NodeRetired => "this node was retired: run `quoratectl node accept`",
         Reason::Recovering => "the cluster has lost data: see `quoratectl recover`",
-        Reason::VersionUnsupported => "run `quoratectl cluster upgrade`",
+        Reason::VersionUnsupported => "the cluster is too old: run `quoratectl cluster upgrade`",
         Reason::WrongIncarnation => "the node's agent must first confirm the new cluster",
         Reason::NotInitialized => "if the disks are lost, run `quoratectl recover`",
         Reason::NoLeader | Reason::NoMajority => {
@@ -214,12 +255,13 @@ fn details(error: &CallError) -> String {
             format!("{}/{} used, {} cooling", of("allocated"), of("capacity"), of("cooling"))
         }
         Reason::AddressTaken | Reason::GatewayInUse => {
-            format!("{} is held by {}", of("address"), excerpt(of("holder"), HOLDER_CHARS))
+            format!(
+                "{} is held by {}",
+                of("address"),
+                holder(error).as_deref().unwrap_or("another owner")
+            )
         }
-        Reason::AddressIsGateway => format!(
-            "{} is a gateway or next hop. If the pod is the router, run `quoratectl pool update --allocate-gateway`",
-            of("address")
-        ),
+        Reason::AddressIsGateway => format!("{} is a gateway or next hop", of("address")),
         Reason::AddressOutsidePools => match error.metadata.get("ranges") {
             Some(ranges) if !ranges.is_empty() => format!("{} is not in {ranges}", of("address")),
             Some(_none) => format!("{} is one too many", of("address")),
@@ -369,8 +411,11 @@ mod tests {
                 shown_of_add.contains(&"x".repeat(32)) || shown_of_add.contains(&"y".repeat(32));
             assert!(pool, "{failure:?}");
             assert!(shown_of_add.starts_with(&format!("{reason} pool ")), "{failure:?}");
-            assert!(shown_of_add.contains(remedy(&error)), "{reason}: {shown_of_add}");
-            assert!(shown(&of_call(&error).msg).contains(remedy(&error)), "{reason}");
+            let (own, for_admin) = super::divided(remedy(&error), None);
+            assert!(shown_of_add.contains(&own), "{reason}: {shown_of_add}");
+            assert!(shown(&of_call(&error).msg).contains(&own), "{reason}");
+            assert!(!failure.msg.contains("quoratectl"), "{failure:?}");
+            assert!(failure.details.starts_with(for_admin.trim_end()), "{failure:?}");
             assert_eq!(failure.reason, reason);
         }
     }
@@ -400,7 +445,7 @@ mod tests {
         error.metadata = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         error.endpoint = "q0".to_owned();
         for (advice, details) in
-            [("widen it. Run this", "Run this (from q0)"), ("widen it", "(from q0)")]
+            [("widen it. Run this", "Run this. (from q0)"), ("widen it", "(from q0)")]
         {
             error.message = format!("no free address in p: 61 of 61 in use; {advice}");
             let failure = of_add(&error, "p", None);

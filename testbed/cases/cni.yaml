@@ -204,7 +204,7 @@ rows:
     steps:
       - {run: ADD a, ips: [10.2.11.3/29]}
       - {run: ADD b, code: 101, msg: ["POOL_EXHAUSTED pool {row}:tiny", 1/1 used, widen]}
-      - {run: ADD b, args: IP=10.2.11.3, code: 103, msg: [10.2.11.3 is held by, a/eth0]}
+      - {run: ADD b, args: IP=10.2.11.3, code: 103, msg: [10.2.11.3 is held by another owner]}
       - {run: ADD b, args: IP=10.2.11.4, code: 104, msg: [10.2.11.4]}
       - run: CHECK a
         config: {prevResult: {cniVersion: 1.0.0, ips: [{address: 10.2.11.4/29}]}}
@@ -603,7 +603,7 @@ rows:
     ipam: {subnet: 10.1.2.0/24}
     steps:
       - {run: ADD a, ips: [10.1.2.2/24]}
-      - {run: ADD b, args: IP=10.1.2.2, code: 103, msg: [ADDRESS_TAKEN pool 10.1.2.0/24, 10.1.2.2 is held by, a/eth0]}
+      - {run: ADD b, args: IP=10.1.2.2, code: 103, msg: [ADDRESS_TAKEN pool 10.1.2.0/24, 10.1.2.2 is held by another owner]}
       - {run: ADD b, args: IP=10.1.2.1, code: 7, msg: [ADDRESS_IS_GATEWAY, 10.1.2.1 is a gateway]}
       - {run: ADD b, args: IP=10.9.9.9, code: 104, msg: [ADDRESS_OUTSIDE_POOLS, 10.9.9.9], held: [10.1.2.2 a]}
   - id: C42

@@ -27,7 +27,18 @@ impl Console {
         command.env("QUORATE_ENDPOINTS", endpoints.join(","));
         let admin = cluster.authority().map(|authority| authority.files("admin").arguments());
         command.args(admin.unwrap_or(vec!["--insecure".to_owned()])).arg("console").args(arguments);
-        let process = Process::start(command, &cluster.folder().join("console.log"))?;
+        Console::of_command(command, &cluster.folder().join("console.log")).await
+    }
+
+    /// Starts it with a whole command.
+    ///
+    /// # Errors
+    /// It prints no address.
+    pub async fn of_command(
+        command: std::process::Command,
+        log: &std::path::Path,
+    ) -> Result<Console> {
+        let process = Process::start(command, log)?;
         let (address, root) = until("the address of the console", PATIENCE, async || {
             let printed = process.tail(5);
             let url =

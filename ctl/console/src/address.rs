@@ -4,6 +4,7 @@ use maud::{Html, html};
 use quorate_ctl_core::doctor::problems::DUPLICATES;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::duplicate::Duplicates;
 use quorate_ctl_core::view::findings::{because, findings_of};
 use quorate_ctl_core::view::parts::{KeptAddress, ResourceClaim};
 use quorate_ctl_core::{query, time};
@@ -40,13 +41,12 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
     let found = read(session, space, address, at_ms).await?;
     let owners = || found.allocation.iter().chain(&found.shared_with);
     let present = owners().map(|owner| Holding::present(space, address, owner)).collect();
-    let (kept, duplicate) =
-        tokio::join!(why_kept(session, &found), duplicate(session, space, address));
+    let (kept, duplicates) = tokio::join!(why_kept(session, &found), duplicates(session));
     let body = html! {
         h1 { small { "Address" } span.mono { (Text(address)) } " " span.tag.accent[found.allocation.is_some()] { (state(&found)) } (parts::space(space)) }
         div.columns {
             div {
-                @if let Some(banner) = duplicate { (banner) }
+                (duplicate(duplicates.as_ref(), space, address))
                 @if let Some(why) = kept { p.banner { "Its agent has found no running pod for it: " (why) "." } }
                 @if let Some(past) = &found.past {
                     section.card {
@@ -60,24 +60,29 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
                     (parts::pod(&one.pod, &one.attachment)) small { (parts::node_of(&one.attachment)) }
                 }))
             }
-            aside { (commands(space, address, &found)) }
+            aside {
+                section.card { h2 { "Who had it earlier" } (parts::moment(query, &["space", "address"], (at_ms > 0).then_some(at_ms))) }
+                (commands(space, address, &found))
+            }
         }
     };
-    Ok(Page::new(address, body).every(5))
+    Ok(Page::new(address, body))
 }
 
-/// Names the pods, if several running ones have the address. Only a leader knows that.
-async fn duplicate(session: &Session, space: &str, address: &str) -> Option<Html> {
-    if session.is_stale() {
-        return None;
-    }
-    let found = query::duplicates(session).await.ok()?;
+/// Only a leader knows them.
+pub(crate) async fn duplicates(session: &Session) -> Option<Duplicates> {
+    if session.is_stale() { None } else { query::duplicates(session).await.ok() }
+}
+
+/// Names the pods, if several running ones have the address.
+pub(crate) fn duplicate(found: Option<&Duplicates>, space: &str, address: &str) -> Html {
+    let Some(found) = found else { return html! {} };
     let users = found.users_of(space, address);
     let to_delete = quorate_ctl_core::view::duplicate::to_delete(users.iter().copied());
-    Some(html! {
+    html! {
         @if !users.is_empty() {
             p.banner.critical[to_delete.is_some()] {
-                b { "Several " @if to_delete.is_some() { "running " } "pods have this address: " }
+                b { "Several " @if to_delete.is_some() { "running " } "pods have " (Text(address)) ": " }
                 @for (i, user) in users.iter().enumerate() {
                     @if i > 0 { ", " } (parts::pod(&user.pod, &user.attachment)) " on " (parts::node_of(&user.attachment))
                     @if user.only_in_backup { " (only in the backup)" }
@@ -89,7 +94,7 @@ async fn duplicate(session: &Session, space: &str, address: &str) -> Option<Html
         } @else if found.omitted() > 0 {
             p.banner { (found.count) " addresses have several running pods. Not all are listed, so this may be one of them." }
         }
-    })
+    }
 }
 
 /// What the agent says, if it has doubts about the owner.

@@ -62,9 +62,14 @@ impl Shares {
         ]
     }
 
-    pub(super) fn percent_used(&self) -> String {
-        match self.used * 100 / self.capacity.max(1) {
-            0 if self.used > 0 => "<1%".to_owned(),
+    /// The share that is in use or reserved.
+    pub(super) fn percent_taken(&self) -> String {
+        let taken = self.used.saturating_add(self.reserved);
+        match taken
+            .checked_mul(100)
+            .map_or(taken / (self.capacity / 100).max(1), |it| it / self.capacity.max(1))
+        {
+            0 if taken > 0 => "<1%".to_owned(),
             percent => format!("{percent}%"),
         }
     }
@@ -96,7 +101,7 @@ pub(crate) fn ranges(pool: &v1::PoolStatus, most: usize) -> Html {
     html! {
         @for v1::RangeStatus { network, first, last, usage } in pool.ranges.iter().take(most) {
             @let shares = usage.as_ref().map(Shares::from).unwrap_or_default();
-            p.range { (Text(&range_name(network, first, last))) ": " b { (shares.percent_used()) } }
+            p.range { (Text(&range_name(network, first, last))) ": " b { (shares.percent_taken()) } }
             (shares.bar())
         }
     }
@@ -117,13 +122,20 @@ pub(crate) fn trend(trend: &v1::GetPoolTrendResponse) -> Html {
     let x = |ms: u64| {
         (ms.clamp(start_ms, now_ms) - start_ms) as f64 * 100.0 / (now_ms - start_ms) as f64
     };
-    let y = |count: u64| 98.0 - count as f64 * 94.0 / top;
+    let y = |count: u64| 98.0 - (count as f64 / top).min(1.0) * 94.0;
     // A count holds until the next hour that has one.
     let steps: String = shown
         .iter()
         .map(|hour| format!("H{:.2}V{:.2}", x(hour.wall_ms), y(hour.allocated)))
         .collect();
-    let at_first = shown.first().unwrap_or(last).allocated;
+    let oldest = shown.first().unwrap_or(last);
+    // A count is that at the end of its hour.
+    let at_first = match oldest.wall_ms < start_ms {
+        true => oldest.allocated,
+        false => {
+            oldest.allocated.saturating_add(oldest.releases).saturating_sub(oldest.allocations)
+        }
+    };
     let line = format!("M0 {:.2}{steps}H100", y(at_first));
     let full = |range: &Option<String>| if range.is_some() { "A range is full" } else { "Full" };
     let span = roughly(now_ms - start_ms);

@@ -2,7 +2,8 @@
 "use strict";
 
 const one = (selector) => document.querySelector(selector);
-const stops = () => [...document.querySelectorAll("main :is(a, button, input)")];
+const all = (selector) => [...document.querySelectorAll(selector)];
+const stops = () => all("main :is(a, button, input)");
 let latest = 0;
 let isPressed = false;
 
@@ -10,22 +11,31 @@ let isPressed = false;
 async function load(url, isWanted = () => true) {
   const turn = ++latest;
   const text = await fetch(url).then((response) => response.text()).catch(() => "");
-  const main = new DOMParser().parseFromString(text, "text/html").querySelector("main");
+  const fresh = new DOMParser().parseFromString(text, "text/html");
+  const main = fresh.querySelector("main");
   one("#offline").hidden = Boolean(main);
   if (!main || turn !== latest || !isWanted()) return;
   const focused = stops().find((stop) => stop === document.activeElement);
   const name = (stop) => stop.id || stop.closest("#map a")?.title.split(": ")[0] || stop.getAttribute("href") || stop.ariaLabel;
-  const [scrolled, page] = [one(".scroll")?.scrollTop, scrollY];
+  const [scrolled, page] = [all(".scroll").map((part) => [part.scrollLeft, part.scrollTop]), [scrollX, scrollY]];
   one("main").replaceWith(main);
-  one(".scroll")?.scrollTo(0, scrolled);
-  scrollTo(0, page);
+  document.title = fresh.title;
+  all(".scroll").forEach((part, at) => part.scrollTo(...(scrolled[at] ?? [0, 0])));
+  scrollTo(...page);
   if (focused) stops().find((stop) => name(stop) === name(focused))?.focus({ preventScroll: true });
 }
 
 // Nothing moves away from somebody who types, selects, or is about to click.
-const isIdle = () =>
-  !document.hidden && !isPressed && one("#pause")?.ariaPressed !== "true" && getSelection().isCollapsed &&
-  !one("#moment:focus, .live td a:is(:hover, :focus)");
+const isHeld = () =>
+  one("#pause")?.ariaPressed === "true" || !getSelection().isCollapsed || one("#moment:focus, .live td a:is(:hover, :focus)");
+const isIdle = () => !document.hidden && !isPressed && !isHeld();
+
+function showPause() {
+  const label = isHeld() ? "Paused" : "Pause";
+  // A new text would end a selection that includes the button.
+  if (one("#pause") && one("#pause").textContent !== label) one("#pause").textContent = label;
+}
+setInterval(showPause, 250);
 
 function refreshLater() {
   setTimeout(async () => {
@@ -42,7 +52,7 @@ for (const kind of ["pointerdown", "pointerup", "pointercancel", "contextmenu"])
 addEventListener("click", async ({ target }) => {
   if (target.id === "pause") {
     target.ariaPressed = String(target.ariaPressed !== "true");
-    target.textContent = target.ariaPressed === "true" ? "Paused" : "Pause";
+    showPause();
   } else if (target.matches(".copy")) {
     await navigator.clipboard.writeText(target.previousElementSibling.textContent);
     target.textContent = "Copied";
@@ -51,8 +61,10 @@ addEventListener("click", async ({ target }) => {
 });
 
 addEventListener("input", ({ target }) => {
-  // Swedish dates look like those of the pages.
-  if (target.id === "slider") one("#moment").value = new Date(Number(target.value)).toLocaleString("sv");
+  if (target.id !== "slider") return;
+  // In the zone of the pages, which need not be the browser's. Swedish dates look like theirs.
+  const shifted = new Date(Number(target.value) + 1000 * target.dataset.offset);
+  one("#moment").value = shifted.toLocaleString("sv", { timeZone: "UTC" });
 });
 
 addEventListener("change", ({ target }) => {
@@ -82,7 +94,7 @@ addEventListener("keydown", (event) => {
   const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -columns, ArrowDown: columns }[key];
   const shortcut = key === "-" ? one(".zoom a:last-of-type") : one(`[aria-keyshortcuts="${CSS.escape(key)}"]`);
   if (step && target.matches("#map a")) {
-    const cells = [...document.querySelectorAll("#map a")];
+    const cells = all("#map a");
     cells[cells.indexOf(target) + step]?.focus();
   } else if (key === "g") {
     focusMap();

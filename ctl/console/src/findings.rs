@@ -16,7 +16,9 @@ const MAX_SUBJECTS: usize = 8;
 pub(crate) fn draw(finding: &Finding, survey: &Survey) -> Html {
     let duplicates =
         survey.duplicates.as_ref().filter(|_| finding.is(&DUPLICATES) || finding.is(&IN_BACKUP));
-    let reports = survey.reports.as_ref().filter(|_| finding.is(&RECOVERING));
+    // A full bar would be wrong: the recovery then waits for nodes that the cluster does not know, or for a person.
+    let reports =
+        survey.reports.as_ref().filter(|it| finding.is(&RECOVERING) && !it.silent.is_empty());
     html! {
         div class={ "finding " (finding.severity.word()) } {
             b { @if finding.severity == Severity::Note { "Note: " } (sentence(finding.problem)) }
@@ -48,12 +50,12 @@ fn duplicates_table(duplicates: &Duplicates, running: bool, survey: &Survey) -> 
         one.users.iter().map(move |user| {
             [
                 html! { (parts::address(&user.space, &user.address)) (parts::space(&user.space)) },
-                parts::pod(&user.pod, &user.attachment),
-                parts::node_of(&user.attachment),
                 html! {
-                    @if Some(user) == unwanted { span.tag.critical { "delete this pod" } " " }
-                    @if let Some(doubt) = doubt_about(user, reporting) { span.muted { (doubt) } }
+                    (parts::pod(&user.pod, &user.attachment))
+                    @if Some(user) == unwanted { " " span.tag.critical { "delete this pod" } }
                 },
+                parts::node_of(&user.attachment),
+                html! { @if let Some(doubt) = doubt_about(user, reporting) { span.muted { (doubt) } } },
             ]
         })
     });

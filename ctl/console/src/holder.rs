@@ -10,7 +10,7 @@ use crate::link::{self, Query};
 use crate::page::Page;
 use crate::parts::{self, Text, ago, command, table};
 use crate::timeline::{self, Holding};
-use crate::{nodes, pools};
+use crate::{address, nodes, pools};
 
 /// Most addresses and events that a screen reads.
 const MOST: usize = 250;
@@ -41,11 +41,13 @@ pub(crate) async fn pod(session: &Session, query: &Query) -> Result<Page> {
         MOST,
     )
     .await?;
+    let duplicates = address::duplicates(session).await;
     let refusal = log.events.first().and_then(|last| Some((last.wall_ms, last.refused.as_ref()?)));
     let main = html! {
         @if let Some((wall_ms, refused)) = refusal {
             p.banner { b { "Its last ADD was refused " (ago(wall_ms)) ": " } (Text(&refused.message)) }
         }
+        @for one in &held { (address::duplicate(duplicates.as_ref(), &one.space, &one.address)) }
         (in_use(&held))
         (timeline::draw(present(&held), (&log.events, &log.lost), |one| html! {
             (parts::address(&one.space, &one.address)) small { (parts::node_of(&one.attachment)) }
@@ -89,10 +91,23 @@ pub(crate) async fn node(session: &Session, query: &Query) -> Result<Page> {
     let commands = html! {
         (command("List all its addresses", &["address", "list", "--node", full]))
         (command("Its whole history", &["history", "--node", full, "--limit", "0"]))
-        @if agents.iter().all(nodes::is_silent) { (command("Release everything, if it is dead", &["node", "retire", full])) }
+        @for agent in &agents {
+            @if nodes::is_retired(agent) {
+                (command("Give its pods addresses again, unless another machine has its name", &["node", "accept", full, "--machine-id", &agent.retired_machine]))
+            } @else if nodes::may_be_dead(agent) {
+                (command("Release everything, if it is dead", &["node", "retire", full]))
+            }
+        }
     };
     let aside = html! {
         @for agent in &agents { (nodes::agent(agent)) }
+        @if agents.is_empty() {
+            section.card {
+                h2 { "Agent" }
+                dl.facts { dt { "State" } dd { span.tag { "unknown" } } }
+                p.muted { @if session.is_stale() { "Only a leader has the reports of the agents." } @else { "No node of this name has called, or it is retired." } }
+            }
+        }
         @if let Some(labels) = labels {
             section.card {
                 h2 { "Labels" }

@@ -22,8 +22,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
         return Ok(Page::new(
             "Nodes",
             html! { h1 { "Nodes" } p { "Only a leader has the reports of the agents." } },
-        )
-        .every(5));
+        ));
     }
     let mut agents = query::agents(session, None).await?;
     let clusters = clusters(&agents, query);
@@ -53,7 +52,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
             @if agents.len() > MOST { p.muted { "These are the first " (MOST) ". The search finds the others." } }
         }
     };
-    Ok(Page::new("Nodes", body).every(5))
+    Ok(Page::new("Nodes", body))
 }
 
 /// Links to the nodes of each Kubernetes cluster, if there are several.
@@ -79,7 +78,17 @@ pub(crate) async fn agents(session: &Session, node: Option<&Node>) -> Result<Vec
     if session.is_stale() { Ok(Vec::new()) } else { query::agents(session, node).await }
 }
 
-pub(crate) fn is_silent(agent: &AgentInfo) -> bool {
+/// Whether its machine runs again, although it is retired.
+pub(crate) fn is_retired(agent: &AgentInfo) -> bool {
+    !agent.retired_machine.is_empty() && !is_silent(agent)
+}
+
+/// Whether it has had the time to report, and has not.
+pub(crate) fn may_be_dead(agent: &AgentInfo) -> bool {
+    agent.age_ms >= OUTDATED_MS || deletion_of(agent).is_some() && !agent.is_heard
+}
+
+fn is_silent(agent: &AgentInfo) -> bool {
     agent.status.is_none() || agent.age_ms >= OUTDATED_MS
 }
 
@@ -87,6 +96,7 @@ pub(crate) fn is_silent(agent: &AgentInfo) -> bool {
 fn trouble(agent: &AgentInfo) -> Option<&'static str> {
     let status = match &agent.status {
         _ if deletion_of(agent).is_some() => return Some("gone from Kubernetes"),
+        _ if is_retired(agent) => return Some("retired"),
         _ if agent.age_ms >= OUTDATED_MS => return agent.has_addresses.then_some("silent"),
         None => return agent.has_addresses.then_some("no report yet"),
         Some(status) => status,
@@ -109,6 +119,7 @@ fn state(agent: &AgentInfo) -> Html {
     html! {
         @match trouble(agent) {
             Some(trouble) => span.tag.warning { (trouble) },
+            None if agent.status.is_none() && !may_be_dead(agent) => span.tag { "unknown" },
             None if is_silent(agent) => span.tag { "silent, holds nothing" },
             None => span.tag.ok { "ok" },
         }

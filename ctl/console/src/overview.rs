@@ -4,10 +4,9 @@ use maud::{Html, html};
 use quorate_client::Endpoint;
 use quorate_ctl_core::doctor::diagnose;
 use quorate_ctl_core::doctor::diagnosis::{Diagnosis, Finding, Severity};
-use quorate_ctl_core::doctor::survey::Survey;
+use quorate_ctl_core::doctor::survey::{Survey, takes_part};
 use quorate_ctl_core::query::replicas::Answer;
 use quorate_ctl_core::session::Session;
-use quorate_proto::v1;
 
 use crate::link::Query;
 use crate::page::Page;
@@ -33,7 +32,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Page {
         }
     };
     let is_stale = survey.pools.is_some() && survey.session(session).is_stale();
-    Page { is_stale, ..Page::new("Overview", body) }.every(5)
+    Page { is_stale, ..Page::new("Overview", body) }
 }
 
 fn verdict(survey: &Survey, diagnosis: &Diagnosis, urgent: usize) -> Html {
@@ -59,15 +58,10 @@ fn verdict(survey: &Survey, diagnosis: &Diagnosis, urgent: usize) -> Html {
             dl.figures {
                 @if let Some(allocations) = allocations { div { dt { "Allocations" } dd { (count(allocations)) } } }
                 @if let Some(agents) = &survey.agents { div { dt { "Nodes" } dd { (count(agents.len() as u64)) } } }
-                div { dt { "Replicas" } dd { (survey.statuses().filter(|status| takes_part(status)).count()) " of " (survey.replicas.len()) } }
+                div { dt { "Replicas" } dd { (survey.taking_part()) " of " (survey.replicas.len()) } }
             }
         }
     }
-}
-
-/// Whether a replica is a working member of the cluster. One that answers may have lost its disk.
-fn takes_part(status: &v1::GetStatusResponse) -> bool {
-    ["leader", "follower", "learner"].contains(&status.role.as_str())
 }
 
 fn checks(diagnosis: &Diagnosis, notes: &[&Finding], survey: &Survey) -> Html {
@@ -89,13 +83,11 @@ fn checks(diagnosis: &Diagnosis, notes: &[&Finding], survey: &Survey) -> Html {
 }
 
 fn replicas(survey: &Survey) -> Html {
-    let leader =
-        survey.statuses().filter(|status| status.role == "leader").max_by_key(|status| status.term);
     html! {
         section.card {
             h2 { "Replicas" }
             ul.replicas { @for (endpoint, answer) in &survey.replicas { li { (replica(endpoint, answer)) } } }
-            @if let Some(leader) = leader {
+            @if let Some(leader) = survey.leader() {
                 p.muted {
                     "Last change of leader: " (ago(leader.leads_since_wall_ms)) ". Cluster version " (leader.cluster_version) "."
                 }

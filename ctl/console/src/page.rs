@@ -21,7 +21,7 @@ pub(crate) struct Page {
     pub(super) title: String,
     pub(super) body: Html,
     pub(super) status: StatusCode,
-    /// Seconds after which the browser fetches it again.
+    /// Seconds after which the browser fetches it again. That is also how it recovers from an error. `None` for the manual.
     pub(super) refresh_s: Option<u32>,
     pub(super) is_stale: bool,
     /// The text in the search field.
@@ -34,7 +34,7 @@ impl Page {
             title: title.into(),
             body,
             status: StatusCode::OK,
-            refresh_s: None,
+            refresh_s: Some(5),
             is_stale: false,
             searched: String::new(),
         }
@@ -66,7 +66,7 @@ impl Page {
                 @if error.is_unreachable() { (command("See which replicas answer", &["cluster", "status"])) }
             }
         };
-        Page { status, refresh_s: error.is_unreachable().then_some(5), ..Page::new(title, body) }
+        Page { status, ..Page::new(title, body) }
     }
 
     pub(super) fn render(&self) -> Html {
@@ -105,7 +105,7 @@ impl Page {
                             p.banner { "Read from one replica, without a leader. It may be out of date." }
                         }
                         (self.body)
-                        footer { "As of " (time::local(time::now_ms())) " · read-only · quoratectl " (env!("CARGO_PKG_VERSION"))
+                        footer { "As of " (time::local(time::now_ms())) " · times are in " (time::zone().0) " · read-only · quoratectl " (env!("CARGO_PKG_VERSION"))
                             @if let Some(options) = connection() { br; "In commands, … stands for " code { (options) } }
                         }
                     }

@@ -123,6 +123,21 @@ pub(crate) fn node_of(attachment: &Option<v1::Attachment>) -> Html {
     node(attachment.as_ref().and_then(|attachment| attachment.node.as_ref()))
 }
 
+/// The parameters of a screen, for a form that changes another one.
+pub(crate) fn hidden(query: &link::Query, names: &[&str]) -> Html {
+    html! { @for name in names { input type="hidden" name=(name) value=(query.get(name)); } }
+}
+
+/// The field that shows a screen at an earlier time.
+pub(crate) fn moment(query: &link::Query, kept: &[&str], at_ms: Option<u64>) -> Html {
+    html! {
+        form {
+            (hidden(query, kept))
+            input #moment name="at" aria-label="Show it at this time" placeholder="Go back: 2h, 3d, a date" value=[at_ms.map(time::local)];
+        }
+    }
+}
+
 /// Says which times a view of the past lacks.
 pub(crate) fn lost(times: &[v1::LostTime]) -> Html {
     html! { @for lost in times { p.muted { "Note: " (lost_sentence(lost)) "." } } }

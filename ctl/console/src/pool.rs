@@ -2,6 +2,7 @@
 
 use ipnet::IpNet;
 use maud::{Html, html};
+use quorate_client::{CallError, Reason};
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::time;
@@ -22,22 +23,21 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
     let (client, budget, consistency) = (&session.client, session.budget(), session.consistency);
     let (space, name) = (query.space(), query.get("name"));
     let moment = query.moment();
-    let at_ms = moment.as_ref().ok().copied().flatten();
+    let asked_ms = moment.as_ref().ok().copied().flatten();
     let drawn = v1::MapPoolRequest {
         space: space.into(),
         name: name.into(),
         cidr: query.get("cidr").into(),
         blocks: map::CELLS,
         consistency,
-        at_wall_ms: at_ms.unwrap_or(0),
+        at_wall_ms: asked_ms.unwrap_or(0),
         samples: true,
     };
-    let (pool, drawn, trend) = tokio::join!(
+    let (pool, trend) = tokio::join!(
         client.get_pool(
             v1::GetPoolRequest { space: space.into(), name: name.into(), consistency },
             budget
         ),
-        client.map_pool(drawn, budget),
         client.get_pool_trend(
             v1::GetPoolTrendRequest {
                 space: space.into(),
@@ -49,7 +49,9 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
         ),
     );
     let pool = pool.map_err(Error::call("the pool was not read"))?.pool.unwrap_or_default();
-    let (spec, shares) = (pool.spec.clone().unwrap_or_default(), Shares::of(&pool));
+    let (drawn, at_ms) =
+        first_known_map(session, drawn, trend.as_ref().map_or(&[], |it| &it.lost)).await;
+    let spec = pool.spec.clone().unwrap_or_default();
     let network: IpNet = spec.cidr.parse().or(Err(Error::Incomplete("network")))?;
     let body = html! {
         div.heading {
@@ -62,6 +64,9 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
         div.columns {
             section.card {
                 @if let Err(error) = moment { p.banner { "This is the pool now, not at " (Text(query.get("at"))) ": " (error) } }
+                @if let Some(asked_ms) = asked_ms.filter(|_| at_ms != asked_ms) {
+                    p.banner { "The log of changes does not have " (time::local(asked_ms)) ". This is the first map after that." }
+                }
                 @match drawn {
                     Ok(drawn) => (map::draw(query, (network, pool.subnets.is_some()), &drawn, at_ms, &slider(query, drawn.log_begins_wall_ms, at_ms))),
                     Err(error) => {
@@ -71,42 +76,73 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
                 }
             }
             aside {
-                section.card {
-                    h2 { "Now: " (shares.percent_used()) " in use" }
-                    (shares.bar())
-                    @if let Some(trend) = trend.ok().filter(|_| !pool.is_subnet) { (chart::trend(&trend)) (parts::lost(&trend.lost)) }
-                }
-                @if !pool.ranges.is_empty() {
-                    section.card { h2 { "Ranges that pods ask for" } (chart::ranges(&pool, usize::MAX)) }
-                }
+                (numbers(&pool, trend.ok()))
                 (settings(&pool, &spec))
-                (commands(&pool, &spec, network, shares))
+                (commands(&pool, &spec, network))
             }
         }
     };
-    Ok(Page { refresh_s: at_ms.is_none().then_some(3), ..Page::new(format!("Pool {name}"), body) })
+    Ok(Page::new(format!("Pool {name}"), body).every(3))
+}
+
+/// The map of the requested time, or of the first one after it whose changes are known. Returns that time too, unless it is now.
+async fn first_known_map(
+    session: &Session,
+    request: v1::MapPoolRequest,
+    lost: &[v1::LostTime],
+) -> (Result<v1::MapPoolResponse, CallError>, Option<u64>) {
+    let at = async |at_wall_ms| {
+        let map = session
+            .client
+            .map_pool(v1::MapPoolRequest { at_wall_ms, ..request.clone() }, session.budget())
+            .await;
+        (map, (at_wall_ms > 0).then_some(at_wall_ms))
+    };
+    let asked = at(request.at_wall_ms).await;
+    if !asked.0.as_ref().is_err_and(|error| error.reason == Some(Reason::LogTrimmed)) {
+        return asked;
+    }
+    let present = at(0).await;
+    let begins_ms =
+        present.0.as_ref().map_or(0, |it| it.log_begins_wall_ms).max(request.at_wall_ms);
+    let after = |ms, it: &v1::LostTime| {
+        if (it.from_wall_ms..=it.until_wall_ms).contains(&ms) { it.until_wall_ms + 1 } else { ms }
+    };
+    Some(at(lost.iter().fold(begins_ms, after)).await)
+        .filter(|(map, _)| map.is_ok())
+        .unwrap_or(present)
 }
 
 fn slider(query: &Query, begins_ms: u64, at_ms: Option<u64>) -> Html {
     let now_ms = time::now_ms();
     let step = (now_ms.saturating_sub(begins_ms) / STEPS).max(1);
-    let kept = html! { @for name in ["space", "name", "cidr", "colour"] { input type="hidden" name=(name) value=(query.get(name)); } };
+    let kept = &["space", "name", "cidr", "colour"];
     html! {
         @if begins_ms > 0 {
             div.when {
                 form {
-                    (kept)
+                    (parts::hidden(query, kept))
                     span.muted { (ago(begins_ms)) }
                     input #slider type="range" name="at" aria-label="Time" min=(now_ms.saturating_sub(STEPS * step)) max=(now_ms)
-                        step=(step) value=(at_ms.unwrap_or(now_ms));
+                        step=(step) value=(at_ms.unwrap_or(now_ms)) data-offset=(time::zone().1);
                     a #now href=(query.with("at", "")) { "now" }
                 }
-                form {
-                    (kept)
-                    input #moment name="at" aria-label="Show the pool at this time" placeholder="Go back: 2h, 3d, a date"
-                        value=[at_ms.map(time::local)];
-                }
+                (parts::moment(query, kept, at_ms))
             }
+        }
+    }
+}
+
+fn numbers(pool: &v1::PoolStatus, trend: Option<v1::GetPoolTrendResponse>) -> Html {
+    let shares = Shares::of(pool);
+    html! {
+        section.card {
+            h2 { "Now: " (shares.percent_taken()) " taken" }
+            (shares.bar())
+            @if let Some(trend) = trend.filter(|_| !pool.is_subnet) { (chart::trend(&trend)) (parts::lost(&trend.lost)) }
+        }
+        @if !pool.ranges.is_empty() {
+            section.card { h2 { "Ranges that pods ask for" } (chart::ranges(pool, usize::MAX)) }
         }
     }
 }
@@ -143,7 +179,8 @@ fn settings(pool: &v1::PoolStatus, spec: &v1::PoolSpec) -> Html {
     }
 }
 
-fn commands(pool: &v1::PoolStatus, spec: &v1::PoolSpec, network: IpNet, shares: Shares) -> Html {
+fn commands(pool: &v1::PoolStatus, spec: &v1::PoolSpec, network: IpNet) -> Html {
+    let shares = Shares::of(pool);
     let (name, space) = (spec.name.as_str(), &parts::in_space(&spec.space));
     html! {
         section.card {

@@ -121,11 +121,11 @@ fn group(survey: &Survey, open: &Open<'_>, Row { space, group, pools }: &Row<'_>
                 h3 {
                     (Text(group)) span.tag { "group" } (parts::space(space))
                     (open.toggle(space, group, &counted(pools.len(), "pool")))
-                    span.share { (shares.percent_used()) }
+                    span.share { (shares.percent_taken()) }
                 }
                 (shares.bar())
             }
-            div.muted { "Fullest: " (Text(names().next().unwrap_or_default())) ", " (Shares::of(pools[0]).percent_used()) }
+            div.muted { "Fullest: " (Text(names().next().unwrap_or_default())) ", " (Shares::of(pools[0]).percent_taken()) }
         }
         @if is_open {
             div.members {
@@ -151,7 +151,7 @@ fn pool(survey: &Survey, open: &Open<'_>, pool: &v1::PoolStatus) -> Html {
                     @if let Some(counts) = pool.subnets {
                         (open.toggle(&spec.space, &spec.name, &format!("{} of {} subnets", count(counts.assigned), count(counts.capacity))))
                     }
-                    span.share { (shares.percent_used()) }
+                    span.share { (shares.percent_taken()) }
                 }
                 (shares.bar())
                 (chart::ranges(pool, 1))

@@ -49,7 +49,7 @@ pub(crate) async fn answer(session: &Session, door: &Door, request: Parts) -> Re
             }
             None => html(Page::not_found()),
         },
-        "manual" => html(manual::page(&query)),
+        "manual" => html(Page { refresh_s: None, ..manual::page(&query) }),
         "" => html(overview::page(session, &query).await),
         path => {
             screen(session, path, &query).await.unwrap_or_else(|error| html(Page::of_error(&error)))
@@ -66,7 +66,7 @@ async fn screen(session: &Session, path: &str, query: &Query) -> Result<Response
         "node" => holder::node(session, query).await?,
         "nodes" => nodes::page(session, query).await?,
         "live" => live::page(session, query).await?,
-        "search" => match search::find(session, query.get("q")).await? {
+        "search" => match search::find(session, query).await? {
             Found::Several(page) => page,
             Found::One(link) => return Ok(redirect(&link)),
         },

@@ -12,11 +12,12 @@ use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::parts::ResourceClaim;
 use quorate_proto::v1;
 
+use crate::link::Query;
 use crate::page::Page;
 use crate::parts::{self, Text, pod_name, table};
 use crate::{address, link, nodes, typos};
 
-/// Most results.
+/// Number of results on a page.
 const MOST: usize = 40;
 /// Most addresses that are looked up because they may have been meant.
 const MAX_GUESSES: usize = 12;
@@ -46,8 +47,8 @@ struct Match {
     detail: Html,
 }
 
-pub(crate) async fn find(session: &Session, text: &str) -> Result<Found> {
-    let text = ResourceClaim::without_mark(text.trim().trim_matches(['"', '\'', '`']));
+pub(crate) async fn find(session: &Session, query: &Query) -> Result<Found> {
+    let text = ResourceClaim::without_mark(query.get("q").trim().trim_matches(['"', '\'', '`']));
     if text.is_empty() || text.len() > LONGEST {
         return Err(Error::Usage("search for 1 to 400 characters"));
     }
@@ -60,10 +61,14 @@ pub(crate) async fn find(session: &Session, text: &str) -> Result<Found> {
     }
     all.sort_by_key(|one| one.fit);
     let exact = all.iter().filter(|one| one.fit == Fit::Exact).count();
-    if exact == 1 {
+    // A plain word can be meant as a part of other names.
+    let is_whole = text.contains('/') || all.iter().all(|one| one.fit != Fit::Part);
+    if exact == 1 && is_whole {
         return Ok(Found::One(all.remove(0).link));
     }
-    let rows = all.iter().take(MOST).map(|one| {
+    let first = query.get("from").parse().ok().filter(|it| *it < all.len()).unwrap_or(0);
+    let end = all.len().min(first + MOST);
+    let rows = all[first..end].iter().map(|one| {
         [
             html! { a href=(one.link) { (Text(&one.name)) } },
             html! { span.tag { (one.kind) } },
@@ -78,6 +83,13 @@ pub(crate) async fn find(session: &Session, text: &str) -> Result<Found> {
             }
             @if exact == 0 && !all.is_empty() { h2 { "Did you mean" } }
             (table(["Name", "Kind", "More"], rows, "Nothing was found."))
+            @if all.len() > MOST {
+                p {
+                    (first + 1) " to " (end) " of " (all.len()) ". "
+                    @if first > 0 { a href=(query.with("from", &first.saturating_sub(MOST).to_string())) { "Back" } " " }
+                    @if end < all.len() { a #more href=(query.with("from", &end.to_string())) { "More" } }
+                }
+            }
             p.muted { "NAMESPACE/NAME finds every pod. A claim, or a part of a name, is searched among the first " (SKIMMED.0) " addresses, and NAMESPACE/PART among those of the namespace." }
         }
     };
@@ -163,7 +175,9 @@ async fn by_name(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Resul
     let mut nodes: Vec<_> = agents.into_iter().flatten().filter_map(|agent| agent.node).collect();
     let text = text.to_lowercase();
     let (held, events) = holders?;
-    let claims: Vec<Match> = held.iter().filter_map(|one| by_claim(one, &text)).collect();
+    let claims = BTreeMap::from_iter(
+        held.iter().filter_map(|one| by_claim(one, &text)).map(|it| (it.link.clone(), it)),
+    );
     let held =
         held.into_iter().filter_map(|one| one.allocation).map(|one| (one.pod, one.attachment));
     for (pod, attachment) in
@@ -184,7 +198,7 @@ async fn by_name(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Resul
     });
     let mut found: Vec<Match> = found.collect();
     found.sort_by_key(|one| one.kind == "pod");
-    found.extend(claims);
+    found.extend(claims.into_values());
     Ok(found)
 }
 
@@ -224,7 +238,8 @@ fn fit(full: &str, text: &str) -> Option<Fit> {
     }
 }
 
-/// Addresses and changes of the pods that have exactly this name, namespace or node. If there are none, some others.
+/// Addresses and changes of the pods that have exactly this name, namespace or node. And some others, unless the
+/// text is a whole `NAMESPACE/NAME`.
 async fn holders(session: &Session, text: &str) -> Result<(Vec<v1::AddressInfo>, Vec<v1::Event>)> {
     let (group, name) = text.split_once('/').unwrap_or(("", text));
     let pods = |namespace: &str, name: &str| v1::ListAddressesRequest {
@@ -248,12 +263,13 @@ async fn holders(session: &Session, text: &str) -> Result<(Vec<v1::AddressInfo>,
     let mut held: Vec<_> = [named, of_namespace].into_iter().flatten().flatten().collect();
     let mut events: Vec<_> =
         [of_pod, of_node].into_iter().flatten().flat_map(|log| log.events).collect();
-    if held.is_empty() && events.is_empty() {
+    if group.is_empty() || held.is_empty() && events.is_empty() {
         let (first, latest) = tokio::try_join!(
             query::addresses(session, pods(group, ""), SKIMMED.0),
             query::newest_events(session, v1::EventFilter::default(), 0, SKIMMED.1)
         )?;
-        (held, events) = (first, latest.events);
+        held.extend(first);
+        events.extend(latest.events);
     }
     Ok((held, events))
 }

@@ -19,6 +19,12 @@ pub fn local(ms: u64) -> String {
     }
 }
 
+/// The local time zone, as `CET, UTC+01:00`, and by how many seconds it is ahead of UTC.
+pub fn zone() -> (String, i32) {
+    let now = Timestamp::now().to_zoned_datetime(TimeZone::system());
+    (now.strftime("%Z, UTC%:z").to_string(), now.offset().seconds())
+}
+
 /// Formats milliseconds since 1970 as `2026-01-31T12:00:00.000Z`. `None` for 0, which means unknown.
 pub fn rfc3339(ms: u64) -> Option<String> {
     Some(format!("{:.3}", known(ms)?))

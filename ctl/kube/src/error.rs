@@ -75,6 +75,11 @@ impl KubernetesError {
         matches!(self, KubernetesError::Refused { code: 404 | 409, .. })
     }
 
+    /// Whether another program has written the object first.
+    pub(crate) fn is_conflict(&self) -> bool {
+        matches!(self, KubernetesError::Refused { code: 409, .. })
+    }
+
     /// Whether the user's roles do not allow the request.
     pub(crate) fn is_forbidden(&self) -> bool {
         matches!(self, KubernetesError::Refused { code: FORBIDDEN, .. })

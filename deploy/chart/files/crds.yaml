@@ -1,4 +1,4 @@
-# Written by ctl/kube/src/controller/objects/definitions.rs. Do not edit.
+# Written by ctl/kube/src/controller/definitions.rs. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -34,16 +34,16 @@ spec:
       name: Space
       priority: 1
       type: string
-    - jsonPath: .status.conditions[?(@.type=="Ready")].status
-      name: Ready
+    - jsonPath: .status.summary
+      name: Status
       type: string
-    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
-      name: Reason
-      type: string
+    - jsonPath: .status.checkedAt
+      name: Checked
+      type: date
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+    - jsonPath: .status.message
       name: Message
       priority: 1
       type: string
@@ -90,15 +90,27 @@ spec:
             x-kubernetes-validations:
             - message: set either first or address
               rule: has(self.first) != has(self.address)
+            - fieldPath: .address
+              message: is not an address
+              rule: "!has(self.address) || !self.address.matches('^((0|[1-9][0-9]*)([.](0|[1-9][0-9]*)){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)$') || isIP(self.address)"
+            - fieldPath: .first
+              message: is not an address
+              rule: "!has(self.first) || !self.first.matches('^((0|[1-9][0-9]*)([.](0|[1-9][0-9]*)){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)$') || isIP(self.first)"
+            - fieldPath: .last
+              message: is not an address
+              rule: "!has(self.last) || !self.last.matches('^((0|[1-9][0-9]*)([.](0|[1-9][0-9]*)){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)$') || isIP(self.last)"
             - message: "has an unknown key: the keys are address, first, identity, last, note, space"
               rule: "size(dyn(self)) <= (has(self.address) ? 1 : 0) + (has(self.first) ? 1 : 0) + (has(self.identity) ? 1 : 0) + (has(self.last) ? 1 : 0) + (has(self.note) ? 1 : 0) + (has(self.space) ? 1 : 0)"
           status:
             default:
               observedGeneration: -1
-            description: What the controller has found in Quorate.
+            description: What the controller has found in Quorate. Ready is true if Quorate has exactly what the spec says. A pool also has the conditions Assigning, Full, OutOfSubnets and Moving.
             properties:
+              checkedAt:
+                description: When the controller has last written this status. It repeats that even if nothing changes.
+                type: string
               conditions:
-                description: The condition Ready. It is true if Quorate has exactly what the spec says.
+                description: What is true of it. Ready comes first.
                 items:
                   properties:
                     lastTransitionTime:
@@ -111,13 +123,13 @@ spec:
                       description: The generation of the object that this is about.
                       type: integer
                     reason:
-                      description: "Why, in one word: Applied, Invalid, Refused, Duplicate, Deleting or Waiting."
+                      description: Why, in one word.
                       type: string
                     status:
                       description: True, False, or Unknown while the controller cannot tell.
                       type: string
                     type:
-                      description: Always Ready.
+                      description: What it is about.
                       type: string
                   required:
                   - type
@@ -141,11 +153,17 @@ spec:
                 - space
                 - name
                 type: object
+              message:
+                description: What the first of these reasons means, and what to do.
+                type: string
               observedGeneration:
-                description: The generation of the object that the condition is about.
+                description: The generation of the object that the condition Ready is about.
                 type: integer
               range:
                 description: The addresses, as Quorate has them.
+                type: string
+              summary:
+                description: Ready, or the reasons why it needs a look.
                 type: string
             type: object
         required:
@@ -194,27 +212,28 @@ spec:
     - jsonPath: .status.usage.free
       name: Free
       type: string
+    - jsonPath: .status.usage.subnets
+      name: Subnets
+      priority: 1
+      type: string
     - jsonPath: .spec.group
       name: Group
       priority: 1
       type: string
-    - jsonPath: .status.disabled
-      name: Disabled
-      type: boolean
     - jsonPath: .status.declares.space
       name: Space
       priority: 1
       type: string
-    - jsonPath: .status.conditions[?(@.type=="Ready")].status
-      name: Ready
+    - jsonPath: .status.summary
+      name: Status
       type: string
-    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
-      name: Reason
-      type: string
+    - jsonPath: .status.checkedAt
+      name: Checked
+      type: date
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+    - jsonPath: .status.message
       name: Message
       priority: 1
       type: string
@@ -326,6 +345,58 @@ spec:
                 description: "The name by which networks ask for the pool. Default: the name of the object, or the CIDR for a pool with a group and one node."
                 maxLength: 4096
                 type: string
+              namespaceSelector:
+                description: Only for pods in namespaces with these labels. The controller copies them.
+                nullable: true
+                properties:
+                  matchExpressions:
+                    description: A namespace must meet all of these.
+                    items:
+                      properties:
+                        key:
+                          description: The key of a label.
+                          maxLength: 4096
+                          type: string
+                        operator:
+                          description: Exists if any value will do, or In for one of the values.
+                          enum:
+                          - In
+                          - Exists
+                          type: string
+                        values:
+                          description: The values for In.
+                          items:
+                            maxLength: 4096
+                            type: string
+                          maxItems: 256
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: "has an unknown key: the keys are key, operator, values"
+                        rule: "size(dyn(self)) <= (has(self.key) ? 1 : 0) + (has(self.operator) ? 1 : 0) + (has(self.values) ? 1 : 0)"
+                    maxItems: 256
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      maxLength: 63
+                      nullable: true
+                      type: string
+                    description: A namespace must have all these labels.
+                    maxProperties: 32
+                    nullable: true
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "a label has no value: write one, or \"\" for an empty one"
+                      rule: self.all(key, type(self[key]) == string)
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "has an unknown key: the keys are matchExpressions, matchLabels"
+                  rule: "size(dyn(self)) <= (has(self.matchExpressions) ? 1 : 0) + (has(self.matchLabels) ? 1 : 0)"
               namespaces:
                 description: Only for pods in these namespaces, each as NAMESPACE or CLUSTER/NAMESPACE.
                 items:
@@ -542,18 +613,48 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
-            - message: "has an unknown key: the keys are allocateGateway, cidr, coolDown, coolDownMs, disabled, dns, exclude, first, formerName, gateway, group, last, movedFrom, name, namespaces, nodeLabels, nodeSelector, nodes, order, perNode, priority, routes, space, wholePrefix"
-              rule: "size(dyn(self)) <= (has(self.allocateGateway) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.coolDown) ? 1 : 0) + (has(self.coolDownMs) ? 1 : 0) + (has(self.disabled) ? 1 : 0) + (has(self.dns) ? 1 : 0) + (has(self.exclude) ? 1 : 0) + (has(self.first) ? 1 : 0) + (has(self.formerName) ? 1 : 0) + (has(self.gateway) ? 1 : 0) + (has(self.group) ? 1 : 0) + (has(self.last) ? 1 : 0) + (has(self.movedFrom) ? 1 : 0) + (has(self.name) ? 1 : 0) + (has(self.namespaces) ? 1 : 0) + (has(self.nodeLabels) ? 1 : 0) + (has(self.nodeSelector) ? 1 : 0) + (has(self.nodes) ? 1 : 0) + (has(self.order) ? 1 : 0) + (has(self.perNode) ? 1 : 0) + (has(self.priority) ? 1 : 0) + (has(self.routes) ? 1 : 0) + (has(self.space) ? 1 : 0) + (has(self.wholePrefix) ? 1 : 0)"
+            - fieldPath: .cidr
+              message: "is not a network: write its first address and its prefix length, as in 10.20.0.0/16"
+              rule: "!has(self.cidr) || !self.cidr.matches('^((0|[1-9][0-9]*)([.](0|[1-9][0-9]*)){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)/(0|[1-9][0-9]*)$') || isCIDR(self.cidr) && cidr(self.cidr) == cidr(self.cidr).masked()"
+            - fieldPath: .movedFrom
+              message: "is not a network: write its first address and its prefix length, as in 10.20.0.0/16"
+              rule: "!has(self.movedFrom) || !self.movedFrom.matches('^((0|[1-9][0-9]*)([.](0|[1-9][0-9]*)){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)/(0|[1-9][0-9]*)$') || isCIDR(self.movedFrom) && cidr(self.movedFrom) == cidr(self.movedFrom).masked()"
+            - fieldPath: .gateway
+              message: is not an address
+              rule: "!has(self.gateway) || !self.gateway.matches('^((0|[1-9][0-9]*)([.](0|[1-9][0-9]*)){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)$') || isIP(self.gateway)"
+            - fieldPath: .first
+              message: is not an address
+              rule: "!has(self.first) || !self.first.matches('^((0|[1-9][0-9]*)([.](0|[1-9][0-9]*)){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)$') || isIP(self.first)"
+            - fieldPath: .last
+              message: is not an address
+              rule: "!has(self.last) || !self.last.matches('^((0|[1-9][0-9]*)([.](0|[1-9][0-9]*)){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)$') || isIP(self.last)"
+            - fieldPath: .gateway
+              message: is outside spec.cidr
+              rule: "!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.gateway) || cidr(self.cidr).ip().family() == 6 && cidr('fe80::/10').containsIP(self.gateway)"
+            - fieldPath: .first
+              message: is outside spec.cidr
+              rule: "!has(self.first) || !isIP(self.first) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.first)"
+            - fieldPath: .last
+              message: is outside spec.cidr
+              rule: "!has(self.last) || !isIP(self.last) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.last)"
+            - fieldPath: .perNode
+              message: has subnets that are larger than spec.cidr
+              rule: "!has(self.perNode) || !isCIDR(self.cidr) || self.perNode.prefix >= cidr(self.cidr).prefixLength()"
+            - message: "has an unknown key: the keys are allocateGateway, cidr, coolDown, coolDownMs, disabled, dns, exclude, first, formerName, gateway, group, last, movedFrom, name, namespaceSelector, namespaces, nodeLabels, nodeSelector, nodes, order, perNode, priority, routes, space, wholePrefix"
+              rule: "size(dyn(self)) <= (has(self.allocateGateway) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.coolDown) ? 1 : 0) + (has(self.coolDownMs) ? 1 : 0) + (has(self.disabled) ? 1 : 0) + (has(self.dns) ? 1 : 0) + (has(self.exclude) ? 1 : 0) + (has(self.first) ? 1 : 0) + (has(self.formerName) ? 1 : 0) + (has(self.gateway) ? 1 : 0) + (has(self.group) ? 1 : 0) + (has(self.last) ? 1 : 0) + (has(self.movedFrom) ? 1 : 0) + (has(self.name) ? 1 : 0) + (has(self.namespaceSelector) ? 1 : 0) + (has(self.namespaces) ? 1 : 0) + (has(self.nodeLabels) ? 1 : 0) + (has(self.nodeSelector) ? 1 : 0) + (has(self.nodes) ? 1 : 0) + (has(self.order) ? 1 : 0) + (has(self.perNode) ? 1 : 0) + (has(self.priority) ? 1 : 0) + (has(self.routes) ? 1 : 0) + (has(self.space) ? 1 : 0) + (has(self.wholePrefix) ? 1 : 0)"
           status:
             default:
               observedGeneration: -1
-            description: What the controller has found in Quorate.
+            description: What the controller has found in Quorate. Ready is true if Quorate has exactly what the spec says. A pool also has the conditions Assigning, Full, OutOfSubnets and Moving.
             properties:
               changedBy:
                 description: Who has changed the pool last.
                 type: string
+              checkedAt:
+                description: When the controller has last written this status. It repeats that even if nothing changes.
+                type: string
               conditions:
-                description: The condition Ready. It is true if Quorate has exactly what the spec says.
+                description: What is true of it. Ready comes first.
                 items:
                   properties:
                     lastTransitionTime:
@@ -566,13 +667,13 @@ spec:
                       description: The generation of the object that this is about.
                       type: integer
                     reason:
-                      description: "Why, in one word: Applied, Invalid, Refused, Duplicate, Deleting or Waiting."
+                      description: Why, in one word.
                       type: string
                     status:
                       description: True, False, or Unknown while the controller cannot tell.
                       type: string
                     type:
-                      description: Always Ready.
+                      description: What it is about.
                       type: string
                   required:
                   - type
@@ -599,14 +700,25 @@ spec:
               disabled:
                 description: Whether the pool assigns no new addresses.
                 type: boolean
+              message:
+                description: What the first of these reasons means, and what to do.
+                type: string
               observedGeneration:
-                description: The generation of the object that the condition is about.
+                description: The generation of the object that the condition Ready is about.
                 type: integer
+              podsToRestart:
+                description: The first 100 pods that still have an address of the network from which the pool has moved.
+                items:
+                  type: string
+                type: array
               range:
                 description: The addresses, as Quorate has them.
                 type: string
+              summary:
+                description: Ready, or the reasons why it needs a look.
+                type: string
               usage:
-                description: How full the pool is. It is up to 30 seconds old.
+                description: How full the pool is. It is up to 30 seconds old, and missing while Quorate does not know.
                 properties:
                   capacity:
                     description: Number of addresses that the pool may assign.
@@ -614,8 +726,11 @@ spec:
                   free:
                     description: Number of those that are not used, reserved or cooling down.
                     type: string
+                  subnets:
+                    description: "For a pool with perNode: how many subnets it has assigned, and how many it has room for."
+                    type: string
                   used:
-                    description: Number of those that pods have.
+                    description: Number of those that pods have. During a move, those of the old network count too.
                     minimum: 0
                     type: integer
                 required:
@@ -635,6 +750,293 @@ spec:
           rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.name) ? self.spec.name : self.metadata.name) == (has(oldSelf.spec.name) ? oldSelf.spec.name : oldSelf.metadata.name)"
         - message: "has an unknown key: settings belong under spec"
           rule: "size(dyn(self)) <= 4 + (has(self.status) ? 1 : 0)"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Delete=false,Prune=false
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/name: quorate
+  name: undeclaredranges.ipam.quorate.io
+spec:
+  group: ipam.quorate.io
+  names:
+    categories:
+    - quorate
+    kind: UndeclaredRange
+    plural: undeclaredranges
+    singular: undeclaredrange
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.range
+      name: Range
+      type: string
+    - jsonPath: .status.origin
+      name: Origin
+      type: string
+    - jsonPath: .status.usage.used
+      name: Used
+      type: integer
+    - jsonPath: .status.usage.free
+      name: Free
+      type: string
+    - jsonPath: .status.declares.space
+      name: Space
+      priority: 1
+      type: string
+    - jsonPath: .status.summary
+      name: Status
+      type: string
+    - jsonPath: .status.checkedAt
+      name: Checked
+      type: date
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      priority: 1
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: A pool or reservation that has no object, such as the pool of a network's range. Only the controller writes this kind.
+        properties:
+          status:
+            default:
+              observedGeneration: -1
+            description: What the controller has found in Quorate. Ready is true if Quorate has exactly what the spec says. A pool also has the conditions Assigning, Full, OutOfSubnets and Moving.
+            properties:
+              changedBy:
+                description: Who has changed the pool last.
+                type: string
+              checkedAt:
+                description: When the controller has last written this status. It repeats that even if nothing changes.
+                type: string
+              conditions:
+                description: What is true of it. Ready comes first.
+                items:
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+                    message:
+                      description: Why, and what to do.
+                      type: string
+                    observedGeneration:
+                      description: The generation of the object that this is about.
+                      type: integer
+                    reason:
+                      description: Why, in one word.
+                      type: string
+                    status:
+                      description: True, False, or Unknown while the controller cannot tell.
+                      type: string
+                    type:
+                      description: What it is about.
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - observedGeneration
+                  - lastTransitionTime
+                  type: object
+                type: array
+              declares:
+                description: What this object stands for in Quorate, and what is deleted with it. It is missing until a spec has been accepted.
+                properties:
+                  name:
+                    description: The name of a pool, or the first address of a reservation.
+                    type: string
+                  space:
+                    description: Its address space.
+                    type: string
+                required:
+                - space
+                - name
+                type: object
+              disabled:
+                description: Whether the pool assigns no new addresses.
+                type: boolean
+              message:
+                description: What the first of these reasons means, and what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the object that the condition Ready is about.
+                type: integer
+              origin:
+                description: "What has made it: Network, Probe, Recovery, Move or Quoratectl."
+                type: string
+              podsToRestart:
+                description: The first 100 pods that still have an address of the network from which the pool has moved.
+                items:
+                  type: string
+                type: array
+              range:
+                description: The addresses, as Quorate has them.
+                type: string
+              summary:
+                description: Ready, or the reasons why it needs a look.
+                type: string
+              usage:
+                description: How full the pool is. It is up to 30 seconds old, and missing while Quorate does not know.
+                properties:
+                  capacity:
+                    description: Number of addresses that the pool may assign.
+                    type: string
+                  free:
+                    description: Number of those that are not used, reserved or cooling down.
+                    type: string
+                  subnets:
+                    description: "For a pool with perNode: how many subnets it has assigned, and how many it has room for."
+                    type: string
+                  used:
+                    description: Number of those that pods have. During a move, those of the old network count too.
+                    minimum: 0
+                    type: integer
+                required:
+                - capacity
+                - used
+                - free
+                type: object
+            type: object
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Delete=false,Prune=false
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/name: quorate
+  name: quorateclusters.ipam.quorate.io
+spec:
+  group: ipam.quorate.io
+  names:
+    categories:
+    - quorate
+    kind: QuorateCluster
+    plural: quorateclusters
+    singular: quoratecluster
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.leader
+      name: Leader
+      type: string
+    - jsonPath: .status.replicas
+      name: Replicas
+      type: string
+    - jsonPath: .status.version
+      name: Version
+      type: string
+    - jsonPath: .status.recovery
+      name: Recovery
+      priority: 1
+      type: string
+    - jsonPath: .status.summary
+      name: Status
+      type: string
+    - jsonPath: .status.checkedAt
+      name: Checked
+      type: date
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      priority: 1
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: The state of this installation of Quorate. The controller creates the one object, which is named quorate.
+        properties:
+          status:
+            default:
+              observedGeneration: -1
+            description: What the controller has found in Quorate. Ready is true while the replicas can assign addresses, and Healthy while `quoratectl doctor` finds nothing to do. Each of its checks is a further condition.
+            properties:
+              checkedAt:
+                description: When the controller has last written this status. It repeats that even if nothing changes.
+                type: string
+              clusterVersion:
+                description: The cluster version, which `quoratectl cluster upgrade` raises.
+                minimum: 0
+                type: integer
+              conditions:
+                description: What is true of it. Ready comes first.
+                items:
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+                    message:
+                      description: Why, and what to do.
+                      type: string
+                    observedGeneration:
+                      description: The generation of the object that this is about.
+                      type: integer
+                    reason:
+                      description: Why, in one word.
+                      type: string
+                    status:
+                      description: True, False, or Unknown while the controller cannot tell.
+                      type: string
+                    type:
+                      description: What it is about.
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - observedGeneration
+                  - lastTransitionTime
+                  type: object
+                type: array
+              leader:
+                description: The name of the replica that leads.
+                type: string
+              message:
+                description: What the first of these reasons means, and what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the object that the condition Ready is about.
+                type: integer
+              recovery:
+                description: How far a recovery is.
+                type: string
+              replicas:
+                description: How many replicas take part, and how many there are.
+                type: string
+              settingsCopiedAt:
+                description: When the controller has last copied the settings. It copies them only if they have changed.
+                type: string
+              summary:
+                description: Ready, or the reasons why it needs a look.
+                type: string
+              version:
+                description: The releases that the replicas run.
+                type: string
+            type: object
+        type: object
     served: true
     storage: true
     subresources:

@@ -51,3 +51,11 @@ metadata:
   {{- toYaml $metadata | nindent 2 }}
 {{ include "quorate.binding" (list (first .) "Role" (index . 1) "quorate-controller") }}
 {{- end }}
+
+{{/* The kinds of objects, and their statuses. */}}
+{{- define "quorate.kinds" -}}
+pools, reservations, undeclaredranges, quorateclusters
+{{- end }}
+{{- define "quorate.statuses" -}}
+{{ include "quorate.kinds" . | replace "," "/status," }}/status
+{{- end }}

@@ -128,6 +128,9 @@ rules:
   # Addresses wait for as long as these exist. It asks only for their metadata.
   - { apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch] }
   - { apiGroups: [kubevirt.io], resources: [virtualmachines], verbs: [get, list, watch] }
+  {{- if .labels }}
+  - { apiGroups: [""], resources: [namespaces], verbs: [get, list, watch] }
+  {{- end }}
   {{- if .heals }}
   # Only in a recovery, for the addresses on nodes that are down.
   - { apiGroups: [""], resources: [pods], verbs: [list] }
@@ -146,7 +149,9 @@ rules:
   {{- if .pools }}
   # `patch` is for its finalizer.
   - { apiGroups: [ipam.quorate.io], resources: [pools, reservations], verbs: [get, list, watch, patch] }
-  - { apiGroups: [ipam.quorate.io], resources: [pools/status, reservations/status], verbs: [patch] }
+  - { apiGroups: [ipam.quorate.io], resources: [undeclaredranges], verbs: [list, watch, create, delete] }
+  - { apiGroups: [ipam.quorate.io], resources: [quorateclusters], verbs: [get, create] }
+  - { apiGroups: [ipam.quorate.io], resources: [{{ include "quorate.statuses" . }}], verbs: [patch] }
   # It deletes no pool if the object goes with its CRD.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
@@ -182,6 +187,11 @@ metadata:
 {{- end }}
 {{- if .pools }}
 ---
-{{ $.Files.Get "files/crds.yaml" }}
+{{- $definitions := $.Files.Get "files/crds.yaml" }}
+{{- /* The rules about addresses need functions that came with Kubernetes 1.31. Before that, only the controller checks them. */}}
+{{- if semverCompare "<1.31.0-0" $.Capabilities.KubeVersion.Version }}
+{{- $definitions = regexReplaceAll " *- fieldPath: .*\n *message: .*\n *rule: .*\n" $definitions "" }}
+{{- end }}
+{{ $definitions }}
 {{- end }}
 {{- end }}

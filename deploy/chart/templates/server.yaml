@@ -104,6 +104,9 @@ spec:
             - name: QUORATE_STOP_WAIT_S
               value: {{ .Values.server.stopWaitSeconds | quote }}
             - { name: QUORATE_POOL_CONTROLLER, value: {{ quote .Values.clusterName }} }
+            {{- if eq (toString .Values.server.rangesCreatePools) "false" }}
+            - { name: QUORATE_RANGES_CREATE_POOLS, value: "false" }
+            {{- end }}
             {{- if include "quorate.controller" . }}
             - { name: QUORATE_EXPECTED_CONTROLLER, value: {{ quote .Values.clusterName }} }
             {{- end }}

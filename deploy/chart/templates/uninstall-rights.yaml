@@ -40,4 +40,22 @@ metadata:
   namespace: {{ quote $marker }}
   {{- include "quorate.uninstallRights" . | nindent 2 }}
 {{ include "quorate.binding" (list . "Role" "quorate-uninstall-marker" "quorate-uninstall") }}
+{{- if (include "quorate.controller" . | fromYaml).pools }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: quorate-uninstall-statuses
+  {{- include "quorate.uninstallRights" . | nindent 2 }}
+rules:
+  - { apiGroups: [ipam.quorate.io], resources: [{{ include "quorate.kinds" . }}], verbs: [list] }
+  - { apiGroups: [ipam.quorate.io], resources: [{{ include "quorate.statuses" . }}], verbs: [patch] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: quorate-uninstall-statuses
+  {{- include "quorate.uninstallRights" . | nindent 2 }}
+{{ include "quorate.binding" (list . "ClusterRole" "quorate-uninstall-statuses" "quorate-uninstall") }}
+{{- end }}
 {{- end }}

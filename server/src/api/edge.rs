@@ -81,6 +81,8 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub node_authority: Option<Arc<NodeAuthority>>,
     /// How old the last backup may get, in seconds. 0 if none is expected.
     pub expects_backup_s: u64,
+    /// The setting `--ranges-create-pools`.
+    pub ranges_create_pools: bool,
     started: Moment<RT>,
     reads: Arc<Semaphore>,
     reports: Arc<Semaphore>,
@@ -125,6 +127,7 @@ impl<RT: Runtime> Clone for Edge<RT> {
             certificate: self.certificate.clone(),
             node_authority: self.node_authority.clone(),
             expects_backup_s: self.expects_backup_s,
+            ranges_create_pools: self.ranges_create_pools,
             reads: self.reads.clone(),
             reports: self.reports.clone(),
             disk_reads: self.disk_reads.clone(),
@@ -154,6 +157,7 @@ impl<RT: Runtime> Edge<RT> {
             certificate: None,
             node_authority: None,
             expects_backup_s: 0,
+            ranges_create_pools: true,
             reads: Arc::new(Semaphore::new(MAX_READS)),
             reports: Arc::new(Semaphore::new(MAX_REPORTS)),
             disk_reads: Arc::new(Semaphore::new(MAX_DISK_READS)),

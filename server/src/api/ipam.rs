@@ -32,7 +32,8 @@ impl Handler for v1::AllocateRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(mut self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        self.creates_no_pools = !edge.ranges_create_pools;
         let node = node_of(&self.attachment);
         hear(edge, &node, &self.machine_id);
         check_caller(edge, call, &self.caller, &node).await?;

@@ -69,7 +69,8 @@ fn version_of(command: &storage::Command) -> u32 {
             | Command::SettingsKept(_)
             | Command::ReleaseNode(_)
             | Command::EndWait(_)
-            | Command::SetWorkloads(_),
+            | Command::SetWorkloads(_)
+            | Command::SetNamespaces(_),
         ) => 5,
         _ => LOWEST_VERSION,
     }

@@ -43,6 +43,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::ReleaseAddress(request) => release_address(request)?,
         Message::EndWait(request) => waits::end_wait(request)?,
         Message::SetWorkloads(request) => waits::set_workloads(request)?,
+        Message::SetNamespaces(request) => placement::set_namespaces(request)?,
         Message::SetHandover(request) => handover::set(request)?,
         Message::Import(request) => Command::Import(handover::import(request)?),
         Message::ConfirmImports(request) => Command::ConfirmImports(handover::confirm(request)?),
@@ -161,6 +162,7 @@ pub fn allocate(request: &v1::AllocateRequest) -> Result<Allocate, Malformed> {
         replaces: request.replaces.as_ref().map(|id| optional_name("replaces", id)).transpose()?,
         live_migration: request.live_migration,
         vm_start: request.vm_start,
+        creates_no_pools: request.creates_no_pools,
         routers: routers("routers", &request.routers)?,
         bridge_is_gateway: request.bridge_is_gateway,
         exclude: exclusions("exclude", &request.exclude)?,
@@ -390,6 +392,7 @@ pub(super) fn declared_pool(spec: &v1::PoolSpec) -> Result<DeclaredPool, Malform
         keeps_disabled: spec.disabled.is_none(),
         keeps_placement: spec.placement.is_none(),
         keeps_selection: spec.selection.is_none(),
+        keeps_namespace_selector: spec.selection.iter().all(|it| it.namespace_selector.is_none()),
         moved_from: moved_from.map(|text| parse::network("spec.moved_from", text)).transpose()?,
     })
 }

@@ -117,6 +117,7 @@ impl Description {
             .list("dns-options", dns.options)
             .placement(&spec.placement.clone().unwrap_or_default())
             .list("node-selector", spec.selection.iter().flat_map(|it| &it.node_selector))
+            .list("namespace-selector", spec.namespace_labels())
             .list("priority", spec.selection.as_ref().and_then(|it| it.priority))
             .field("former-name", spec.selection.as_ref().map_or("", |it| &it.former_name))
             .field("moved-from", &spec.moved_from)

@@ -3,7 +3,9 @@
 use std::fmt::Display;
 
 use ipnet::IpNet;
-use quorate_proto::limits::{MAX_COMBINATIONS, MAX_LABEL_KEY_BYTES, MAX_LABELS, MAX_LIST};
+use quorate_proto::limits::{
+    MAX_COMBINATIONS, MAX_LABEL_KEY_BYTES, MAX_LABELS, MAX_LIST, MAX_NAMESPACES_AT_ONCE,
+};
 use quorate_proto::v1;
 use quorate_state::command::{Command, LabelChange};
 use quorate_state::placement::{Labels, PerNode, Placement, Selector};
@@ -17,7 +19,7 @@ pub(super) fn parse(spec: &v1::PoolSpec) -> Result<Placement, Malformed> {
     let (none, no_selection) = Default::default();
     let v1::Placement { group, nodes, node_labels, namespaces, per_node } =
         spec.placement.as_ref().unwrap_or(&none);
-    let v1::Selection { node_selector, priority, former_name } =
+    let v1::Selection { node_selector, priority, former_name, .. } =
         spec.selection.as_ref().unwrap_or(&no_selection);
     if group.parse::<IpNet>().is_ok() {
         return Err(Malformed::new("spec.group", group, "is a CIDR; choose another name"));
@@ -28,6 +30,7 @@ pub(super) fn parse(spec: &v1::PoolSpec) -> Result<Placement, Malformed> {
             name: parse::name(format_args!("{field}.name"), &node.name)?,
         })
     };
+    let mut combinations = namespaces.len().max(1);
     Ok(Placement {
         group: optional_name("spec.group", group)?,
         nodes: parse::each("spec.nodes", nodes, MAX_LIST, node)?,
@@ -36,29 +39,37 @@ pub(super) fn parse(spec: &v1::PoolSpec) -> Result<Placement, Malformed> {
             namespace(field, it)
         })?,
         per_node: per_node.as_ref().map(self::per_node).transpose()?,
-        node_selector: selector(node_selector, namespaces.len())?,
+        node_selector: selector("spec.node_selector", node_selector, &mut combinations)?,
+        namespace_selector: selector(
+            "spec.namespace_selector",
+            spec.namespace_labels(),
+            &mut combinations,
+        )?,
         priority: *priority,
         former_name: optional_name("spec.former_name", former_name)?,
     })
 }
 
-/// The selector of a pool with that many namespaces.
-fn selector(all: &[v1::LabelValues], namespaces: usize) -> Result<Selector, Malformed> {
-    const FIELD: &str = "spec.node_selector";
-    parse::bounded(FIELD, all, MAX_LABELS)?;
-    let (mut selector, mut combinations) = (Selector::new(), namespaces.max(1));
+/// A selector, whose values multiply the `combinations` of its pool.
+fn selector(
+    field: &str,
+    all: &[v1::LabelValues],
+    combinations: &mut usize,
+) -> Result<Selector, Malformed> {
+    parse::bounded(field, all, MAX_LABELS)?;
+    let mut selector = Selector::new();
     for v1::LabelValues { key, values } in all {
-        let values = parse::each(FIELD, values, MAX_LIST, |field, it| optional_name(field, it))?;
-        combinations = combinations.saturating_mul(values.len().max(1));
-        if combinations > MAX_COMBINATIONS {
+        let values = parse::each(field, values, MAX_LIST, |field, it| optional_name(field, it))?;
+        *combinations = combinations.saturating_mul(values.len().max(1));
+        if *combinations > MAX_COMBINATIONS {
             let problem = format!(
-                "makes more than {MAX_COMBINATIONS} combinations of values and namespaces; give these nodes one label"
+                "makes more than {MAX_COMBINATIONS} combinations of values and namespaces; give these nodes or namespaces one label"
             );
-            return Err(Malformed::new(FIELD, key, problem));
+            return Err(Malformed::new(field, key, problem));
         }
-        if selector.insert(label_key(FIELD, key)?, values.into_iter().collect()).is_some() {
+        if selector.insert(label_key(field, key)?, values.into_iter().collect()).is_some() {
             return Err(Malformed::new(
-                FIELD,
+                field,
                 key,
                 "is given twice; write all its values in one list",
             ));
@@ -127,6 +138,19 @@ pub(super) fn label_node(request: &v1::LabelNodeRequest) -> Result<Command, Malf
     Ok(Command::LabelNode { node, change: (!request.forget).then_some(change) })
 }
 
+/// New labels of namespaces.
+pub(super) fn set_namespaces(request: &v1::SetNamespacesRequest) -> Result<Command, Malformed> {
+    let cluster = parse::name("cluster", &request.cluster)?;
+    let all =
+        parse::each("namespaces", &request.namespaces, MAX_NAMESPACES_AT_ONCE, |field, it| {
+            Ok((
+                format!("{cluster}/{}", parse::name(field, &it.name)?),
+                labels("labels", &it.labels)?,
+            ))
+        });
+    all.map(Command::SetNamespaces)
+}
+
 /// `None` for a pool without a group and limits.
 pub(super) fn message(placement: &Placement) -> Option<v1::Placement> {
     let Placement { group, nodes, node_labels, namespaces, per_node, .. } = placement;
@@ -150,21 +174,26 @@ pub(super) fn message(placement: &Placement) -> Option<v1::Placement> {
 
 /// `None` for a pool without any of these settings.
 pub(super) fn selection(
-    Placement { node_selector, priority, former_name, .. }: &Placement,
+    Placement { node_selector, namespace_selector, priority, former_name, .. }: &Placement,
 ) -> Option<v1::Selection> {
-    let all = node_selector.iter().map(|(key, values)| v1::LabelValues {
-        key: key.clone(),
-        values: values.iter().cloned().collect(),
-    });
+    let conditions = |selector: &Selector| {
+        Vec::from_iter(selector.iter().map(|(key, values)| v1::LabelValues {
+            key: key.clone(),
+            values: values.iter().cloned().collect(),
+        }))
+    };
     Some(v1::Selection {
-        node_selector: all.collect(),
+        node_selector: conditions(node_selector),
+        namespace_selector: (!namespace_selector.is_empty())
+            .then(|| v1::NamespaceSelector { labels: conditions(namespace_selector) }),
         priority: *priority,
         former_name: former_name.clone(),
     })
     .filter(|it| *it != v1::Selection::default())
 }
 
-pub(super) fn label_messages(labels: &Labels) -> Vec<v1::Label> {
+/// Labels, by their keys.
+pub fn label_messages(labels: &Labels) -> Vec<v1::Label> {
     labels.iter().map(|(key, value)| v1::Label { key: key.clone(), value: value.clone() }).collect()
 }
 

@@ -83,7 +83,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
         Record::Revocation(one) => access::revocation_message("", one).encode_to_vec(),
         Record::Registration(one) => access::registration_message("", one).encode_to_vec(),
         Record::Workload(used) => view::revision(*used).encode_to_vec(),
-        Record::Labels(labels) | Record::CopiedLabels(labels) => {
+        Record::Labels(labels) | Record::CopiedLabels(labels) | Record::Namespace(labels) => {
             v1::NodeLabels { labels: placement::label_messages(labels), ..Default::default() }
                 .encode_to_vec()
         }
@@ -153,6 +153,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
         }
         Key::Labels(_) => Record::Labels(decode_labels(bytes)?),
         Key::CopiedLabels(_) => Record::CopiedLabels(decode_labels(bytes)?),
+        Key::Namespace(_) => Record::Namespace(decode_labels(bytes)?),
         Key::Reservation(_) => {
             let record = storage::ReservationRecord::decode(bytes)?;
             let mut message = parse::required("reservation", &record.reservation)?.clone();

@@ -108,6 +108,7 @@ pub(super) fn record(key: &Key) -> Vec<u8> {
         Key::FormerPool(pool) => out.byte(14).pool(pool),
         Key::CopiedLabels(node) => out.byte(15).node(node),
         Key::Workload(name) => out.byte(16).text(name),
+        Key::Namespace(name) => out.byte(17).text(name),
     };
     out.0
 }
@@ -141,6 +142,7 @@ pub fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
             14 => Key::FormerPool(input.pool()?),
             15 => Key::CopiedLabels(input.node()?),
             16 => Key::Workload(input.text()?),
+            17 => Key::Namespace(input.text()?),
             _ => return None,
         })
     };

@@ -60,6 +60,7 @@ fn key() -> impl Strategy<Value = Key> {
         attachment().prop_map(|a| Key::Labels(a.node)),
         attachment().prop_map(|a| Key::CopiedLabels(a.node)),
         attachment().prop_map(|a| Key::Workload(a.network)),
+        attachment().prop_map(|a| Key::Namespace(a.network)),
     ]
 }
 

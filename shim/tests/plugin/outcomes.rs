@@ -25,7 +25,7 @@ fn every_reason_has_its_code_and_an_early_remedy() {
             Code::AlreadyExists,
             vec![("address", "10.0.0.9"), ("holder", "prod/worker-1/net/c9/eth0")],
             103,
-            "10.0.0.9 is held by prod/worker-1/net/c9/eth0",
+            "10.0.0.9 is held by another owner",
         ),
         (
             Reason::AddressOutsidePools,
@@ -59,7 +59,7 @@ fn every_reason_has_its_code_and_an_early_remedy() {
             "10.0.0.1 is held by c9",
         ),
         (Reason::PermissionDenied, Code::PermissionDenied, vec![], 7, "certificate"),
-        (Reason::NoLeader, Code::Unavailable, vec![], 11, "quoratectl doctor"),
+        (Reason::NoLeader, Code::Unavailable, vec![], 11, "works: tell your admin"),
         (Reason::Overloaded, Code::ResourceExhausted, vec![], 11, "busy"),
     ];
     for (reason, code, metadata, expected, says) in rows {

@@ -63,6 +63,7 @@ fn may_show(bug: Bug, plan: &Plan) -> bool {
         | Bug::IgnoresOldVoters
         | Bug::MixesOrigins
         | Bug::TrustsSettingsOfOldVolumes => plan.losses > 0,
+        Bug::TakesUnknownNamespaceForAny => plan.racks.is_some_and(|it| it.changes),
         Bug::AssignsIdleSubnet
         | Bug::ReleasesUsedSubnet
         | Bug::KeepsSubnetsOfBackup

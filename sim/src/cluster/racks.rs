@@ -4,9 +4,10 @@
 
 use futures::future::join_all;
 use ipnet::{IpAdd, Ipv4Net};
-use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
+use quorate_proto::v1::controller_client::ControllerClient;
 use quorate_proto::v1::labels_client::LabelsClient;
+use quorate_proto::{LACKING, v1};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use tonic::{Code, Status};
@@ -16,7 +17,7 @@ use super::operator::{NAME, PATIENCE, revision, timed};
 use crate::event::{Action, Answer, Limit, LimitedPool, Pool, RunEvent};
 use crate::plan::Racks;
 use crate::runtime::world::{self, chance, pause};
-use crate::wire::node_to_wire;
+use crate::wire::{CLUSTER, node_to_wire};
 
 /// The group of all limited pools but the parent.
 pub(crate) const GROUP: &str = "racks";
@@ -53,8 +54,9 @@ const MOVED_IN_RECOVERY: &str = "racks: pools move during a recovery";
 /// What happens here. A campaign must have seen all of it.
 pub(crate) const STEPS: [&str; 2] = [MOVED, MOVED_IN_RECOVERY];
 
-/// The key of the label.
+/// The keys of the labels of nodes and of namespaces.
 const RACK: &str = "example.com/rack";
+const TEAM: &str = "example.com/team";
 
 /// Once in a run, all pods of the network end, so that subnets can be deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -134,7 +136,12 @@ fn to_wire_with_changes(
         values: vec![value, "unused".to_owned()],
     };
     let priority = matches!(pool.limit, Limit::Namespace(_)).then_some(1);
+    let namespaces = std::mem::take(&mut spec.placement.get_or_insert_default().namespaces);
+    let of_tenant = namespaces
+        .into_iter()
+        .map(|name| v1::LabelValues { key: TEAM.to_owned(), values: vec![name] });
     spec.selection = Some(v1::Selection {
+        namespace_selector: Some(v1::NamespaceSelector { labels: of_tenant.collect() }),
         node_selector: labels.into_iter().map(one_of_two).collect(),
         priority,
         ..Default::default()
@@ -174,6 +181,9 @@ impl Cluster {
     async fn tend_racks(&self, plan: Racks) {
         let drain_at = world::now() + plan.drain_ms * 1_000_000;
         self.declare(plan).await;
+        if plan.changes {
+            self.copy_namespaces().await;
+        }
         while !self.is_winding_down() {
             if self.drain() == Drain::Ahead && world::now() >= drain_at {
                 *self.0.drain.lock() = Drain::Running;
@@ -198,6 +208,7 @@ impl Cluster {
                 }
                 // A deletion with an unknown outcome would excuse a second subnet.
                 3..6 if !plan.swaps_gateways => self.delete_subnet(subnet).await,
+                6..8 if plan.changes => self.copy_namespaces().await,
                 _ => self.relabel().await,
             }
             pause(20, 250).await;
@@ -285,6 +296,22 @@ impl Cluster {
         let mut labels = LabelsClient::new(self.net().channel(0, NAME, &self.address(seat)));
         let answer = labels.label_node(timed(request, PATIENCE)).await;
         self.end_change(call, answer.map(|done| done.into_inner().header));
+    }
+
+    /// Sometimes it forgets a namespace, whose pods must then wait.
+    async fn copy_namespaces(&self) {
+        let namespaces = [(TENANT, TENANT), ("shop", LACKING)].map(|(name, team)| {
+            let label = v1::Label { key: TEAM.to_owned(), value: team.to_owned() };
+            v1::Namespace {
+                name: name.to_owned(),
+                labels: Vec::from_iter(chance(85).then_some(label)),
+            }
+        });
+        let request =
+            v1::SetNamespacesRequest { cluster: CLUSTER.to_owned(), namespaces: namespaces.into() };
+        let wire = self.net().channel(0, NAME, &self.address(self.any_seat()));
+        // Whether this takes effect does not change which pods may get the tenant's addresses.
+        drop(ControllerClient::new(wire).set_namespaces(timed(request, PATIENCE)).await);
     }
 
     pub(super) fn end_change(&self, call: u64, answer: Result<Option<v1::Header>, Status>) {

@@ -104,6 +104,9 @@ plugin() {
       "nodeFile": "'"${4-/etc/cni/net.d/quorate.d/node.json}"'"}}'
 }
 
+# object KIND NAME SPEC
+object() { kubectl apply -f - <<<"{apiVersion: ipam.quorate.io/v1, kind: $1, metadata: {name: $2}, spec: $3}"; }
+
 # nodes_use shared|enrolled: all three nodes call with a certificate of that kind.
 nodes_use() { prints "$1 $1 $1" ask '[.nodes[].certificate] | join(" ")' node list; }
 

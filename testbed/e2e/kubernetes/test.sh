@@ -49,7 +49,7 @@ finish() {
 not_run=''
 case $* in
   '')
-    set -- install life reinstall backups enrolment controller names workloads healing healing-{empty-dir,one-replica,dead-node} dra clusters host-network wrong-image-{helm,kustomize} \
+    set -- install life reinstall backups enrolment controller status names workloads healing healing-{empty-dir,one-replica,dead-node} dra clusters host-network wrong-image-{helm,kustomize} \
       adoption shared-certificate advice dead-node power-cut{,-one-node}
     if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" upgrade; else not_run=upgrade; fi
     ;;

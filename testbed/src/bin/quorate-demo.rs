@@ -15,9 +15,16 @@ async fn main() -> Result<ExitCode> {
 }
 
 async fn run() -> Result<ExitCode> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if arguments.iter().any(|it| it == "--help" || it == "-h") {
+        writeln!(
+            stdout(),
+            "Shows the console of a local cluster with 5,000 pods. Takes the options of `quoratectl console`."
+        )?;
+        return Ok(ExitCode::SUCCESS);
+    }
     writeln!(stderr(), "Starting three replicas, and playing eight days of 5,000 pods.")?;
     let mut demo = Demo::start().await?;
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
     let console =
         Console::start(&demo.cluster, &arguments.iter().map(String::as_str).collect::<Vec<_>>())
             .await?;

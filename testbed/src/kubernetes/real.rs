@@ -96,7 +96,8 @@ impl ApiServer {
         ))
     }
 
-    fn apply_template(&self, arguments: &str) -> Result<()> {
+    /// Applies what `helm template` prints with these arguments, which are separated by blanks.
+    pub fn apply_template(&self, arguments: &str) -> Result<()> {
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/chart");
         let mut helm = Command::new("helm");
         helm.args(["template", "-n", "quorate"]).args(arguments.split(' ')).arg(chart);

@@ -19,7 +19,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::parse::{self, Exclusion};
 use placement::{Labels, Namespace, PerNodeEntry, Priority};
-use selector::Selector;
+use selector::{NamespaceSelector, Selector};
 use values::{Advice, Given, Parsed, Scalar, Several, Short, limit, text_with_rule, value, values};
 
 /// The settings of a pool. One that is left out gets its default, except `disabled`.
@@ -77,6 +77,10 @@ pub struct PoolEntry {
     #[serde(default, deserialize_with = "limit")]
     #[schemars(extend("nullable" = true))]
     namespaces: Several<Namespace>,
+    /// Only for pods in namespaces with these labels. The controller copies them.
+    #[serde(default, deserialize_with = "limit")]
+    #[schemars(extend("nullable" = true))]
+    namespace_selector: Option<NamespaceSelector>,
     /// The pools of a group with a higher priority are tried first. Default: 0.
     priority: Given<Priority>,
     /// For the old network of a pool that has moved: the name of that pool. The move sets it.
@@ -263,6 +267,7 @@ impl From<PoolEntry> for v1::PoolSpec {
             }),
             selection: Some(v1::Selection {
                 node_selector: selector.conditions,
+                namespace_selector: Some(pool.namespace_selector.unwrap_or_default().0),
                 priority: pool.priority.map(|it| it.0.0),
                 former_name: value(pool.former_name),
             }),

@@ -1,11 +1,11 @@
-//! The key `nodeSelector`, in both forms that Kubernetes has for it.
+//! The keys `nodeSelector`, in both forms that Kubernetes has for it, and `namespaceSelector`.
 
 use quorate_proto::v1;
 use schemars::{JsonSchema, Schema, json_schema};
 use serde::Deserialize;
 
 use super::placement::Labels;
-use super::values::{Advice, Parsed, Scalar, Several, Short, values};
+use super::values::{Advice, Parsed, Scalar, Several, Short, limit, values};
 use crate::parse;
 
 /// All that a node must have.
@@ -65,6 +65,44 @@ impl TryFrom<SelectorEntry> for Selector {
         let conditions =
             expressions.into_iter().map(Expression::condition).collect::<Result<_, _>>()?;
         Ok(Selector { labels: entry.match_labels.unwrap_or_default().0, conditions })
+    }
+}
+
+/// All that a namespace must have.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(try_from = "NamespaceSelectorEntry")]
+#[schemars(with = "NamespaceSelectorEntry")]
+pub(super) struct NamespaceSelector(pub(super) v1::NamespaceSelector);
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct NamespaceSelectorEntry {
+    /// A namespace must have all these labels.
+    #[serde(default, deserialize_with = "limit")]
+    #[schemars(extend("nullable" = true))]
+    match_labels: Option<Labels>,
+    /// A namespace must meet all of these.
+    match_expressions: Option<Short<Expression>>,
+}
+
+impl TryFrom<NamespaceSelectorEntry> for NamespaceSelector {
+    type Error = String;
+
+    fn try_from(entry: NamespaceSelectorEntry) -> Result<NamespaceSelector, String> {
+        let exact = entry.match_labels.unwrap_or_default().0.into_iter();
+        let exact =
+            exact.map(|v1::Label { key, value }| Ok(v1::LabelValues { key, values: vec![value] }));
+        let others =
+            entry.match_expressions.into_iter().flat_map(|list| list.0).map(Expression::condition);
+        let labels: Vec<_> = exact.chain(others).collect::<Result<_, _>>()?;
+        // A template that has lost its value must not open a tenant's pool.
+        if labels.is_empty() {
+            return Err(
+                "the selector has no label: add one, or remove the key to open the pool to all"
+                    .to_owned(),
+            );
+        }
+        Ok(NamespaceSelector(v1::NamespaceSelector { labels }))
     }
 }
 

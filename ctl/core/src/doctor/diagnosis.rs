@@ -73,6 +73,11 @@ impl Check {
         Check { check, status: Severity::Unknown, summary: why.to_owned(), findings: Vec::new() }
     }
 
+    /// In the order in which they were found.
+    pub fn findings(&self) -> &[Finding] {
+        &self.findings
+    }
+
     /// Adds a finding, if it has subjects.
     pub fn find(self, problem: &Problem, subjects: impl IntoIterator<Item = String>) -> Check {
         self.find_with_command(problem, subjects, problem.command.map(str::to_owned))

@@ -8,6 +8,7 @@ use quorate_text::words::counted;
 use super::diagnosis::Check;
 use super::problems;
 use super::survey::Survey;
+use crate::output::quote;
 use crate::view::findings::{OUTDATED_MS, deletion_of, node_of};
 use crate::view::parts::some;
 
@@ -65,10 +66,23 @@ pub(super) fn agents(survey: &Survey) -> Check {
     let deleted = survey.agents.iter().flatten();
     let deleted =
         deleted.filter_map(|agent| Some(format!("{}: {}", node_of(agent), deletion_of(agent)?)));
+    let retired = survey
+        .agents
+        .iter()
+        .flatten()
+        .filter(|agent| reports(agent) && !agent.retired_machine.is_empty());
+    let accept = retired.clone().next().map(|agent| {
+        format!(
+            "quoratectl node accept {} --machine-id {}",
+            quote(&node_of(agent)),
+            quote(&agent.retired_machine)
+        )
+    });
     let skipped = survey.agents.iter().flatten().filter(|agent| agent.unreported);
     let (forced, skipped): (Vec<_>, Vec<_>) = skipped.partition(|agent| agent.is_risk_accepted);
     check
         .find(&problems::DELETED, deleted)
+        .find_with_command(&problems::RETIRED, retired.clone().map(node_of), accept)
         .find(&problems::SKIPPED_BY_FORCE, forced.into_iter().map(node_of))
         .find(&problems::SKIPPED, skipped.into_iter().map(node_of))
         .find(&problems::SILENT, silent)

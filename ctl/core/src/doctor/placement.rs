@@ -10,11 +10,10 @@ use super::diagnosis::Check;
 use super::problems;
 use super::survey::{Survey, name};
 use crate::limits::{KnownNodes, Unfit};
-use crate::query::placement::{former_name, group_of, groups_in_old_order, placement_of};
+use crate::query::placement::{
+    SMALLEST_SHARED, former_name, group_of, groups_in_old_order, placement_of,
+};
 use crate::view::placement::{absences, node_name};
-
-/// A smaller subnet, such as that of a rail, is meant to be full.
-const SMALLEST_SHARED: u64 = 10;
 
 fn is_nearly_all(part: u64, all: u64) -> bool {
     u128::from(part) * 10 > u128::from(all) * 9
@@ -72,7 +71,7 @@ fn are_alternatives(one: &v1::PoolStatus, other: &v1::PoolStatus) -> bool {
             spec.space,
             spec.cidr.contains(':'),
             placement,
-            spec.selection.unwrap_or_default().node_selector,
+            spec.selection.map(|it| (it.node_selector, it.namespace_selector)).unwrap_or_default(),
         ))
     };
     !group_of(one).is_empty() && group_of(one) == group_of(other) && limits(one) == limits(other)

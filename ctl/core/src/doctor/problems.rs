@@ -157,6 +157,10 @@ checks! {
         DELETED: Warning, "deleted nodes hold addresses",
             "Nodes that Kubernetes no longer has still hold addresses.",
             "docs/operate/alerts-nodes.md#quoratenodedeleted";
+        RETIRED: Warning, "retired nodes run again",
+            "The agents of retired machines report again, and their pods get no address. Accept such a machine unless \
+             another one has taken its name.",
+            "docs/operate/nodes.md#a-retired-node-is-alive-after-all";
         SKIPPED_BY_FORCE: Warning, "nodes were skipped by force",
             "Nodes were skipped by force, so pods can get addresses that these nodes use. Start their agents, taint them if \
              they are off, or retire them if they are gone for good.",
@@ -270,7 +274,7 @@ checks! {
             "Groups keep an old order, in which a more specific pool can come later.",
             "docs/operate/upgrade.md#the-order-in-groups";
         MOVING: Note, "a move is not finished",
-            "Pools have moved, and their old networks are still there. Restart the pods there, and repeat the move.",
+            "Pools have moved, and their old networks are still there. Restart the pods there. Without a controller, then repeat the move.",
             "docs/operate/pools.md#move-a-pool";
     }
     "refusals": "The ADDs that the cluster has refused in the last ten minutes." {

@@ -144,10 +144,14 @@ fn presence(survey: &Survey) -> Check {
 
 pub(super) fn members(survey: &Survey) -> Check {
     let is_recovering = survey.statuses().any(|status| status.recovering);
-    let reports = survey
-        .reports
-        .as_ref()
-        .map_or("the reports of the nodes were not read".to_owned(), progress);
+    let reports = survey.reports.as_ref().map_or(
+        "the reports of the nodes were not read".to_owned(),
+        |reports| {
+            let more =
+                ". That counts only the nodes that the cluster knows, and others may be missing";
+            progress(reports) + if reports.silent.is_empty() { more } else { "" }
+        },
+    );
     let clocks = of_replicas(survey, |status| {
         let error = status
             .wall_ms

@@ -171,6 +171,16 @@ impl Survey {
         self.replicas.iter().filter_map(|(_, answer)| answer.as_ref().ok())
     }
 
+    /// The status of the leader, if it answers.
+    pub fn leader(&self) -> Option<&v1::GetStatusResponse> {
+        self.statuses().filter(|status| status.role == "leader").max_by_key(|status| status.term)
+    }
+
+    /// Number of the replicas that [take part](takes_part).
+    pub fn taking_part(&self) -> usize {
+        self.statuses().filter(|status| takes_part(status)).count()
+    }
+
     /// Whether the controller takes care of a loss of data, if there is one.
     pub(super) fn heals(&self) -> bool {
         self.cluster().heals()
@@ -234,6 +244,11 @@ impl Survey {
         let trends: Vec<_> = stream::iter(trends).buffered(8).try_collect().await?;
         Ok(trends.into_iter().flatten().collect())
     }
+}
+
+/// Whether a replica is a working member of the cluster. One that answers may have lost its disk.
+pub fn takes_part(status: &v1::GetStatusResponse) -> bool {
+    ["leader", "follower", "learner"].contains(&status.role.as_str())
 }
 
 /// `SPACE:NAME` of a pool.

@@ -26,6 +26,10 @@ impl<'a> Member<'a> {
         (&self.pool.space, &self.placement.group)
     }
 
+    fn is_for_some_namespaces(self) -> bool {
+        !self.placement.namespaces.is_empty() || !self.pool.namespace_labels().is_empty()
+    }
+
     fn is_for_some_nodes(self) -> bool {
         !self.placement.nodes.is_empty() || label_conditions(self.pool).next().is_some()
     }
@@ -70,15 +74,13 @@ fn similar_groups<'a>(members: &[Member<'a>]) -> Vec<Surprise<'a>> {
 /// Pools for namespaces that come after a pool for all pods of some nodes.
 fn tenants_behind<'a>(members: &[Member<'a>]) -> Vec<Surprise<'a>> {
     let open = members.iter().filter(|it| {
-        it.placement.namespaces.is_empty()
+        !it.is_for_some_namespaces()
             && it.is_for_some_nodes()
             && priority(it.pool).unwrap_or(0) >= 0
     });
     let open = BTreeMap::from_iter(open.map(|it| (it.group(), &it.pool.name)));
     let tenants = members.iter().filter(|it| {
-        !it.placement.namespaces.is_empty()
-            && !it.is_for_some_nodes()
-            && priority(it.pool).is_none()
+        it.is_for_some_namespaces() && !it.is_for_some_nodes() && priority(it.pool).is_none()
     });
     let explain = |it: &Member<'a>| {
         let (first, name) = (open.get(&it.group())?, &it.pool.name);
@@ -93,9 +95,8 @@ fn tenants_behind<'a>(members: &[Member<'a>]) -> Vec<Surprise<'a>> {
 /// Pools with limits that have a lower priority than a pool for all pods.
 fn behind_all_pods<'a>(members: &[Member<'a>]) -> Vec<Surprise<'a>> {
     let rank = |it: &Member<'a>| priority(it.pool).unwrap_or(0);
-    let (limited, mut open): (Vec<Member<'a>>, Vec<Member<'a>>) = members
-        .iter()
-        .partition(|it| it.is_for_some_nodes() || !it.placement.namespaces.is_empty());
+    let (limited, mut open): (Vec<Member<'a>>, Vec<Member<'a>>) =
+        members.iter().partition(|it| it.is_for_some_nodes() || it.is_for_some_namespaces());
     open.sort_by_key(rank);
     let highest = BTreeMap::from_iter(open.into_iter().map(|it| (it.group(), it)));
     let explain = |it: Member<'a>| {
@@ -114,8 +115,11 @@ fn behind_all_pods<'a>(members: &[Member<'a>]) -> Vec<Surprise<'a>> {
 fn ties<'a>(members: &[Member<'a>]) -> Vec<Surprise<'a>> {
     let by_labels = members.iter().filter(|it| it.placement.nodes.is_empty()).map(|it| {
         let keys = BTreeSet::from_iter(label_conditions(it.pool).map(|label| label.key));
-        let rank =
-            (it.group(), priority(it.pool).unwrap_or(0), &it.placement.namespaces, keys.len());
+        let namespaces = (
+            &it.placement.namespaces,
+            Vec::from_iter(it.pool.namespace_labels().iter().map(ToString::to_string)),
+        );
+        let rank = (it.group(), priority(it.pool).unwrap_or(0), namespaces, keys.len());
         (rank, keys, *it)
     });
     let explain = |(one, other): (Member<'a>, Member<'a>)| {

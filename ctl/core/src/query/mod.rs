@@ -125,6 +125,20 @@ pub async fn is_recovering(session: &Session) -> Result<bool> {
     Ok(first_node(session, "").await?.recovering)
 }
 
+/// Why the cluster may not know all pods, so that a pool which looks empty need not be.
+pub async fn why_pods_may_be_unknown(session: &Session) -> Result<Option<String>> {
+    if is_recovering(session).await? {
+        return Ok(Some("the cluster is recovering. The recovery must end first".to_owned()));
+    }
+    let unreported =
+        node_infos(session).await?.into_iter().filter(|it| it.unreported && !it.retired);
+    let nodes = Vec::from_iter(unreported.filter_map(|it| it.node));
+    let names = crate::replicas::names(&nodes);
+    Ok((!nodes.is_empty()).then(|| {
+        format!("a recovery went on without {names}. Each such node must report, or be retired")
+    }))
+}
+
 /// The shortest list of a Kubernetes cluster's nodes, for the rest of the answer. The roles of that cluster may read it.
 pub async fn first_node(session: &Session, cluster: &str) -> Result<v1::ListNodesResponse> {
     let one =

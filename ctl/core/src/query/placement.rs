@@ -99,6 +99,9 @@ pub fn group_of(pool: &v1::PoolStatus) -> &str {
     placement_of(pool).map_or("", |placement| &placement.group)
 }
 
+/// A subnet with fewer addresses, such as that of a rail, is meant to be full.
+pub const SMALLEST_SHARED: u64 = 10;
+
 /// The group and the limits of a pool, if it has any.
 pub fn placement_of(pool: &v1::PoolStatus) -> Option<&v1::Placement> {
     pool.spec.as_ref()?.placement.as_ref()

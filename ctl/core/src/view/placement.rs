@@ -24,6 +24,8 @@ pub struct Placement {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     namespaces: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    namespace_selector: Option<Selector>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     priority: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     former_name: Option<String>,
@@ -73,7 +75,7 @@ impl From<&v1::PoolSpec> for Placement {
     fn from(spec: &v1::PoolSpec) -> Placement {
         let v1::Placement { group, nodes, node_labels, namespaces, per_node } =
             spec.placement.clone().unwrap_or_default();
-        let v1::Selection { node_selector, priority, former_name } =
+        let v1::Selection { node_selector, priority, former_name, namespace_selector } =
             spec.selection.clone().unwrap_or_default();
         let indexes = |v1::IndexRange { first, last }| match first == last {
             true => first.to_string(),
@@ -85,6 +87,9 @@ impl From<&v1::PoolSpec> for Placement {
             node_labels: labels(node_labels),
             node_selector: (!node_selector.is_empty()).then(|| node_selector.into()),
             namespaces,
+            namespace_selector: namespace_selector
+                .filter(|it| !it.labels.is_empty())
+                .map(|it| it.labels.into()),
             priority,
             former_name: some(former_name),
             per_node: per_node.map(|it| PerNode {
@@ -99,7 +104,7 @@ impl From<&v1::PoolSpec> for Placement {
 
 impl Placement {
     /// Each setting for people, not escaped; empty if it is not set.
-    pub fn rows(&self) -> [(&'static str, String); 10] {
+    pub fn rows(&self) -> [(&'static str, String); 11] {
         let per_node =
             |text: fn(&PerNode) -> String| self.per_node.as_ref().map(text).unwrap_or_default();
         [
@@ -109,6 +114,7 @@ impl Placement {
             ("Only nodes", self.nodes.join(", ")),
             ("Only nodes with", self.labels_text()),
             ("Only namespaces", self.namespaces.join(", ")),
+            ("Only namespaces with", self.namespace_labels_text()),
             ("Subnet of each node", per_node(|it| format!("/{}", it.prefix))),
             (
                 "Gateway index",
@@ -126,6 +132,10 @@ impl Placement {
         Vec::from_iter(exact.into_iter().chain(others)).join(",")
     }
 
+    fn namespace_labels_text(&self) -> String {
+        self.namespace_selector.as_ref().map(|it| it.texts.join(",")).unwrap_or_default()
+    }
+
     /// Its limits in a few words, not escaped; empty if it has none.
     pub fn limits(&self) -> String {
         let named = |noun: &str, names: &[String]| match names {
@@ -133,8 +143,13 @@ impl Placement {
             [one] => format!("{noun} {one}"),
             _ => format!("{noun}s {}", names.join(",")),
         };
-        let all =
-            [named("node", &self.nodes), self.labels_text(), named("namespace", &self.namespaces)];
+        let selected = some(self.namespace_labels_text()).map(|it| format!("namespaces with {it}"));
+        let all = [
+            named("node", &self.nodes),
+            self.labels_text(),
+            named("namespace", &self.namespaces),
+            selected.unwrap_or_default(),
+        ];
         all.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; ")
     }
 }

@@ -35,6 +35,9 @@ const CHANGES: [&str; 11] = [
     "slice_written",
 ];
 
+/// The problem of a watch that has just begun. It makes the controller unready, but is no finding.
+const NOT_LISTED: &str = "not listed yet";
+
 /// A metric with so many labels.
 type Labelled<const N: usize, M> = Family<[(&'static str, &'static str); N], M>;
 /// The problem of each watch or task, if it has one.
@@ -114,7 +117,7 @@ fn add<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &
 impl Health {
     /// Makes the controller unready until it has listed these objects once.
     pub(super) fn expect_watch(&self, plural: &'static str) {
-        lock(&self.watches).entry(plural).or_insert(Some(format!("{plural} are not listed yet")));
+        lock(&self.watches).entry(plural).or_insert(Some(NOT_LISTED.to_owned()));
         drop(self.watching.get_or_create(&[("kind", plural)]));
     }
 
@@ -160,6 +163,7 @@ impl Health {
             (lock(&self.watches), lock(&self.tasks), lock(&self.unready));
         let failing = watches
             .iter()
+            .filter(|(_, problem)| problem.as_deref() != Some(NOT_LISTED))
             .chain(&*tasks)
             .filter_map(|(part, problem)| Some(format!("{part}: {:.500}", problem.as_ref()?)));
         let objects = unready.iter().flat_map(|(plural, names)| {

@@ -1,7 +1,9 @@
 //! `quoratectl controller`: keeps Quorate in step with one Kubernetes cluster. No address depends on it.
 //!
 //! - `mirror`: what a watch knows of one kind of object; `nodes`: that of the Nodes.
-//! - `objects`, `labels`, `deleted`, `switched_off`, `workloads`, `names`: the tasks of every day. Each works in rounds.
+//! - `objects`, `overview`, `labels`, `namespaces`, `deleted`, `switched_off`, `workloads`, `names`: the tasks of every day. Each
+//!   works in rounds.
+//! - `kinds`: Quorate's kinds of objects; `definitions`: their CRDs; `conditions`: what their statuses share; `uninstalled`: the last one.
 //! - `settings`, `node_list`, `healing`: the tasks for a loss of the disks; `shown` and `catch_up` serve the last two.
 //! - `stranded`: the part of `healing` that replaces the volume of a replica whose node is gone.
 //! - `health`: the result of the last rounds, over HTTP.
@@ -10,27 +12,36 @@
 //! a controller that lags behind does not undo the work of a second one, and none needs to be elected.
 
 mod catch_up;
+mod conditions;
+#[cfg(test)]
+mod definitions;
 mod deleted;
 mod healing;
 mod health;
+mod kinds;
 mod labels;
 mod mirror;
 mod names;
+mod namespaces;
 mod node_list;
 mod nodes;
 mod objects;
+mod overview;
 mod settings;
 mod shown;
 mod stranded;
 mod switched_off;
+mod uninstalled;
 mod workloads;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType, Recorder};
 use quorate_ctl_core::error::{Error, PartError, Result};
@@ -52,16 +63,19 @@ use catch_up::CatchUp;
 use health::Health;
 use mirror::Mirror;
 pub use objects::Declarations;
+pub(crate) use uninstalled::mark_uninstalled;
 
-/// The `apiVersion` of Pools and Reservations.
+/// The `apiVersion` of Quorate's objects.
 pub const API_VERSION: &str = "ipam.quorate.io/v1";
-/// Longest name of such an object. The names of its events are longer.
+/// Longest name of a Pool or Reservation. The names of its events are longer.
 pub const MAX_OBJECT_NAME: usize = 200;
 
 /// Most objects or nodes that a task works on at the same time.
 const AT_ONCE: usize = 8;
 /// Pause after a change, so that one round sees all objects of a file.
 const GATHER: Duration = Duration::from_millis(250);
+/// Longest pause between two looks for the statuses.
+const STATUS_INTERVAL: Duration = Duration::from_secs(10);
 /// Longest pause after a round that failed.
 const RETRY: Duration = Duration::from_secs(5);
 /// Longest note of an event in bytes. Kubernetes refuses a longer one.
@@ -69,7 +83,7 @@ const MAX_NOTE: usize = 1024;
 
 /// Run the controller of a Kubernetes cluster; the Helm chart does this for you
 ///
-/// It makes pools and reservations match their objects, copies the labels of nodes that pools use, reports
+/// It makes pools and reservations match their objects, shows the state of Quorate in them, copies the labels that pools use, reports
 /// the nodes that Kubernetes no longer has, releases the addresses of those that are out of service, heals a loss of the replicas' disks, and can give pods DNS names.
 /// See docs/operate/controller.md in the manual.
 #[derive(Debug, Args)]
@@ -83,10 +97,10 @@ pub struct ControllerArgs {
     /// The agents' name for this Kubernetes cluster
     #[arg(long, value_name = "NAME")]
     cluster: String,
-    /// Ignore Pool and Reservation objects
+    /// Ignore Pool and Reservation objects, and write no status
     #[arg(long)]
     no_pools: bool,
-    /// Leave the labels of nodes as quoratectl node label has set them
+    /// Copy no labels of nodes and namespaces
     #[arg(long)]
     no_labels: bool,
     /// Write the EndpointSlices of Services with the label ipam.quorate.io/network, so that pods have DNS names there
@@ -147,11 +161,19 @@ struct Controller {
     session: Session,
     health: Arc<Health>,
     nodes: Mirror<nodes::NodeFacts>,
+    namespaces: Mirror<nodes::Labels>,
     /// The keys of the labels that Pool objects use, that `nodes` keeps, and that every node has got in Quorate.
     declared_keys: watch::Sender<Keys>,
     watched_keys: watch::Sender<Keys>,
     copied_keys: watch::Sender<Keys>,
+    /// Wakes its subscribers when an object has changed a pool.
+    applied: watch::Sender<()>,
+    /// Whether a skipped node keeps addresses in doubt. `None` until `overview` has looked.
+    is_in_doubt: watch::Sender<Option<bool>>,
     catch_up: CatchUp,
+    /// The time of the settings in the Secrets; 0 until they are read.
+    settings_copied_ms: AtomicU64,
+    started: Timestamp,
 }
 
 /// Keys of labels.
@@ -183,7 +205,12 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
         declared_keys,
         watched_keys,
         copied_keys,
+        namespaces: Mirror::default(),
+        applied: watch::Sender::default(),
+        is_in_doubt: watch::Sender::default(),
         catch_up: CatchUp::default(),
+        settings_copied_ms: AtomicU64::new(0),
+        started: Timestamp::now(),
     };
     let healing::HealingArgs { settings_namespace, no_healing, .. } = &controller.settings.healing;
     let secrets = || {
@@ -200,7 +227,9 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
         () = Box::pin(switched_off::run(controller)) => {}
         () = Box::pin(workloads::run(controller)) => {}
         () = Box::pin(labels::run(controller)), if labels => {}
+        () = Box::pin(namespaces::run(controller)), if labels => {}
         () = Box::pin(objects::run(controller)), if pools => {}
+        () = Box::pin(overview::run(controller)), if pools => {}
         () = Box::pin(names::run(controller)), if names => {}
         () = Box::pin(settings::run(controller, secrets())), if keeps_settings => {}
         () = Box::pin(node_list::run(controller)), if !no_healing => {}

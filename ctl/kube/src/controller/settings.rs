@@ -70,6 +70,8 @@ async fn round(controller: &Controller, secrets: &mut SettingsSecrets) -> Result
         ..sources::request_of_controller(stored.map(SettingsBackup::head))
     };
     let stored_left_out = stored.map_or(0, left_out);
+    let copied_ms = stored.map_or(0, |it| it.head().made_wall_ms);
+    controller.settings_copied_ms.store(copied_ms, std::sync::atomic::Ordering::Relaxed);
     let left_out = loop {
         match download(&controller.session, request.clone(), capacity).await? {
             Download::Unchanged => break stored_left_out,

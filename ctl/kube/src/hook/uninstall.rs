@@ -1,4 +1,4 @@
-//! Stops `helm uninstall` while pods have addresses from Quorate.
+//! Stops `helm uninstall` while pods have addresses from Quorate. Otherwise it says in the objects that Quorate is gone.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_ctl_core::error::Result;
@@ -8,8 +8,9 @@ use quorate_ctl_core::query::finder::Finder;
 use quorate_ctl_core::session::Session;
 use quorate_proto::v1;
 
-use super::Hook;
 use super::error::HookError;
+use super::{Controller, Hook};
+use crate::controller::mark_uninstalled;
 use crate::{History, Kubernetes, NAME};
 
 pub(super) async fn run(hook: &Hook<'_>) -> Result<()> {
@@ -30,7 +31,14 @@ pub(super) async fn run(hook: &Hook<'_>) -> Result<()> {
             Err(why) => Err(HookError::UseUnknown(why).into()),
         }
     })
-    .await
+    .await?;
+    // Without the controller, there are no objects and no rights for them.
+    if hook.arguments.controller.is_some_and(|it| it != Controller::Off)
+        && let Err(error) = mark_uninstalled(&kubernetes).await
+    {
+        print_note(&format!("note: the statuses of Quorate's objects stay as they are: {error}"));
+    }
+    Ok(())
 }
 
 /// The number of addresses that Quorate has given, or why it is not known.

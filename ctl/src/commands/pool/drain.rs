@@ -8,10 +8,8 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{List, print_note};
 use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
-use quorate_ctl_core::view::placement::node_name;
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
-use quorate_text::words::some_of;
 use tokio::time::{Instant, sleep};
 
 use super::holders::{Selection, holders};
@@ -71,21 +69,7 @@ impl Verb for Drain {
 
 /// Whether a network without known pods has none. If that is not certain, a command that is to `wait` fails, and any other says why.
 pub(super) async fn is_surely_empty(session: &Session, what: String, wait: bool) -> Result<bool> {
-    let why = if query::is_recovering(session).await? {
-        "the cluster is recovering. The recovery must end first".to_owned()
-    } else {
-        let nodes = query::node_infos(session).await?;
-        let unreported =
-            nodes.iter().filter(|it| it.unreported && !it.retired).flat_map(|it| &it.node);
-        let names = Vec::from_iter(unreported.map(node_name));
-        if names.is_empty() {
-            return Ok(true);
-        }
-        format!(
-            "a recovery went on without {}. Each such node must report, or be retired",
-            some_of(&names)
-        )
-    };
+    let Some(why) = query::why_pods_may_be_unknown(session).await? else { return Ok(true) };
     let error = PoolError::MayBeInUse { what, why };
     if wait {
         return Err(error.into());

@@ -73,7 +73,7 @@ pub(crate) struct PoolFields {
     #[arg(long, value_parser = parse::duration, value_name = "DURATION")]
     cool_down: Option<Duration>,
     #[command(flatten)]
-    placement: PlacementFields,
+    placement: Box<PlacementFields>,
 }
 
 impl PoolFields {

@@ -26,7 +26,7 @@ use crate::verb::Verb;
 /// Give a pool another network, and list the pods to restart
 ///
 /// The pool keeps its name, so no network definition has to change. New pods get addresses of the new network.
-/// Running pods keep theirs, in a disabled pool NAME-old. The command deletes that pool once it is empty.
+/// Running pods keep theirs, in a disabled pool NAME-old. This command or the controller deletes that pool once it is empty.
 ///
 /// Give new values for the settings that lie in the old network, such as the gateway. All others stay. The command
 /// restarts no pod, and is safe to repeat. To undo it, move the pool to its old network.
@@ -289,7 +289,11 @@ async fn finish(session: &Session, pool: &PoolName, wait: bool) -> Result<()> {
             if !wait {
                 continue;
             }
-            follow(session, &remainder, held, to_restart).await?;
+            match follow(session, &remainder, held, to_restart).await {
+                // The controller has finished the move.
+                Err(error) if error.reason() == Some(Reason::PoolNotFound) => {}
+                result => result?,
+            }
         }
         if is_surely_empty(session, format!("pool {remainder}"), wait).await? {
             delete(session, &remainder, cidr).await?;
@@ -303,6 +307,9 @@ async fn delete(session: &Session, remainder: &PoolName, cidr: &str) -> Result<(
         v1::DeletePoolRequest { space: remainder.space.clone(), name: remainder.name.clone() };
     match session.client.delete_pool(request, session.budget()).await {
         Ok(_) => print_note(&format!("No pod uses {cidr} any more. Deleted pool {remainder}.")),
+        Err(error) if error.reason == Some(Reason::PoolNotFound) => {
+            print_note(&format!("No pod uses {cidr} any more."))
+        }
         Err(error) if error.reason == Some(Reason::PoolInUse) => print_note(&format!(
             "Pool {remainder} has no pods of its own, but stays while those of other pools use {cidr}."
         )),

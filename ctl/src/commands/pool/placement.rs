@@ -27,6 +27,9 @@ pub(crate) struct PlacementFields {
     /// Only for pods in these namespaces
     #[arg(long, value_parser = |text: &str| or_none(text, parse::namespace), value_delimiter = ',', value_name = "[CLUSTER/]NAMESPACE,...")]
     namespaces: Vec<OrNone<String>>,
+    /// Only for pods in namespaces with these labels, as in 'team=shop,stage in (test,prod)'. The controller copies them
+    #[arg(long, value_parser = |text: &str| parse::selector(text).map(Selector), value_name = "SELECTOR")]
+    namespace_selector: Option<Selector>,
     /// The pools of a group with a higher priority are tried first [default: 0]
     #[arg(long, value_parser = |text: &str| or_none(text, parse::priority), allow_negative_numbers = true, value_name = "NUMBER")]
     priority: Option<OrNone<i32>>,
@@ -81,6 +84,10 @@ impl PlacementFields {
         }
         if let Some(Selector(conditions)) = self.node_selector {
             spec.selection.get_or_insert_default().node_selector = conditions;
+        }
+        if let Some(Selector(labels)) = self.namespace_selector {
+            spec.selection.get_or_insert_default().namespace_selector =
+                Some(v1::NamespaceSelector { labels });
         }
         if let Some(OrNone(priority)) = self.priority {
             spec.selection.get_or_insert_default().priority = priority;

@@ -94,7 +94,7 @@ impl Roles {
     ) -> Result<Caller, Status> {
         let Caller { credential, address } = connection;
         let refuse = |denied| self.refuse(&denied, Some(rpc), address);
-        let credential = check_call(rpc, credential, headers).map_err(refuse)?;
+        let credential = check_call(rpc, credential, headers, &self.controllers).map_err(refuse)?;
         if let Some(caller) = &credential {
             let invalid = |why| refuse(Denied::Invalid { caller: caller.identity.clone(), why });
             self.validity.check_revocation(caller).map_err(invalid)?;

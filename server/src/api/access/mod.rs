@@ -63,6 +63,15 @@ pub struct TrustedControllers {
     pub healing: String,
 }
 
+impl TrustedControllers {
+    /// Whether the controller for pools reads as a viewer does, for the statuses in Kubernetes.
+    fn lets_view(&self, caller: &Identity, rpc: Rpc) -> bool {
+        caller.role() == Role::Controller
+            && caller.name() == self.pools
+            && rpc.roles().contains(&Role::Viewer)
+    }
+}
+
 /// Authorization by roles.
 #[derive(Debug)]
 pub struct Roles {
@@ -120,11 +129,17 @@ impl Access {
         let was_named = |cluster: &str, earlier: &str| {
             roles.validity.replica.machine.read(|state| state.was_named(cluster, earlier))
         };
+        let rpc = request.extensions().get::<Rpc>().copied();
         let checked = match credential(request) {
+            Some(caller)
+                if rpc.is_some_and(|it| roles.controllers.lets_view(&caller.identity, it)) =>
+            {
+                Ok(())
+            }
             Some(caller) => {
                 check_scope(&caller.identity, request.get_ref(), &roles.controllers, was_named)
             }
-            None if request.extensions().get() == Some(&Rpc::Enrol) => Ok(()),
+            None if rpc == Some(Rpc::Enrol) => Ok(()),
             None => Err(Denied::NoIdentity),
         };
         checked.map_err(|denied| self.refuse(&denied, request))
@@ -195,13 +210,15 @@ fn check_call(
     rpc: Rpc,
     connection: Option<Arc<Credential>>,
     headers: &HeaderMap,
+    controllers: &TrustedControllers,
 ) -> Result<Option<Arc<Credential>>, Denied> {
     let Some(connection) = connection else {
         let enrols = rpc == Rpc::Enrol && forwarding_header(headers).is_none();
         return if enrols { Ok(None) } else { Err(Denied::NoIdentity) };
     };
     let caller = original_caller(connection, headers)?;
-    if rpc.roles().contains(&caller.identity.role()) {
+    if rpc.roles().contains(&caller.identity.role()) || controllers.lets_view(&caller.identity, rpc)
+    {
         return Ok(Some(caller));
     }
     Err(Denied::Role { caller: caller.identity.clone(), rpc })

@@ -59,7 +59,8 @@ macro_rules! rpcs {
 quorate_proto::public_rpcs!(rpcs);
 
 impl Rpc {
-    /// The roles that may call it, directly or through a replica that forwards the call. All others are refused.
+    /// The roles that may call it, directly or through a replica that forwards the call. All others are refused, but
+    /// the controller for pools may call all that a viewer may.
     #[expect(clippy::too_many_lines, reason = "one table, which must name every RPC")]
     pub const fn roles(self) -> &'static [Role] {
         use Role::{Admin, Controller, Node, Peer, Viewer};
@@ -94,6 +95,8 @@ impl Rpc {
             | Rpc::AskAboutNodes
             | Rpc::ListWorkloads
             | Rpc::SetWorkloads
+            | Rpc::ListNamespaces
+            | Rpc::SetNamespaces
             | Rpc::ReleaseNode
             | Rpc::ReleaseSubnets => &[Admin, Controller],
             // Only the controller that heals.

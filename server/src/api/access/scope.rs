@@ -61,6 +61,7 @@ scoped! { ReportRequest: |it| {
 scoped! { PingRequest: |it| it.node.iter().map(|node| Scope::Node(Some(node))) }
 scoped! { PublishDeletedNodesRequest AskAboutNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
 scoped! { ListWorkloadsRequest SetWorkloadsRequest: |it| once(Scope::Cluster(&it.cluster)) }
+scoped! { ListNamespacesRequest SetNamespacesRequest: |it| once(Scope::Cluster(&it.cluster)) }
 scoped! { ListNodesRequest: |it| once(if it.cluster.is_empty() { Scope::Healing } else { Scope::Cluster(&it.cluster) }) }
 scoped! { PublishNodeListRequest: |it| once(Scope::Cluster(it.list.as_ref().map_or("", |list| &list.cluster))) }
 scoped! { InspectRequest CloseRecoveryRequest SetDataAsideRequest UploadBackupRequest: |_| once(Scope::Healing) }

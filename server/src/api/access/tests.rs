@@ -9,9 +9,12 @@ fn identity(uri: &str) -> Identity {
     uri.parse().unwrap()
 }
 
+fn controllers() -> TrustedControllers {
+    TrustedControllers { pools: "c".into(), healing: "healer".into() }
+}
+
 fn check_node(caller: &Identity, message: &impl Scoped) -> Result<(), Denied> {
-    let controllers = TrustedControllers { pools: "c".into(), healing: "healer".into() };
-    check_scope(caller, message, &controllers, |cluster, earlier| {
+    check_scope(caller, message, &controllers(), |cluster, earlier| {
         (cluster, earlier) == ("renamed", "c")
     })
 }
@@ -25,19 +28,27 @@ fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
 }
 
 fn judged(rpc: Rpc, connection: &str, set: &[(&'static str, &str)]) -> Result<String, Denied> {
-    let caller = check_call(rpc, Some(Arc::new(identity(connection).into())), &headers(set))?;
+    let caller = check_call(
+        rpc,
+        Some(Arc::new(identity(connection).into())),
+        &headers(set),
+        &controllers(),
+    )?;
     Ok(caller.unwrap().identity.to_string())
 }
 
 #[test]
 fn a_call_without_an_identity_is_refused() {
     for rpc in [Rpc::Ping, HEALTH_CHECK, APPEND, Rpc::ListPools] {
-        assert_eq!(check_call(rpc, None, &HeaderMap::new()), Err(Denied::NoIdentity));
+        assert_eq!(
+            check_call(rpc, None, &HeaderMap::new(), &controllers()),
+            Err(Denied::NoIdentity)
+        );
     }
-    assert_eq!(check_call(Rpc::Enrol, None, &HeaderMap::new()), Ok(None));
+    assert_eq!(check_call(Rpc::Enrol, None, &HeaderMap::new(), &controllers()), Ok(None));
     // Forwarded calls have no rate limit.
     assert_eq!(
-        check_call(Rpc::Enrol, None, &headers(&[(FORWARDED_BY, "q")])),
+        check_call(Rpc::Enrol, None, &headers(&[(FORWARDED_BY, "q")]), &controllers()),
         Err(Denied::NoIdentity)
     );
 }

@@ -23,6 +23,7 @@ impl Handler for v1::ExplainRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let mut message = self.add.unwrap_or_default();
+        message.creates_no_pools = !edge.ranges_create_pools;
         let add = complete_add(&edge.replica.machine, &mut message)?;
         let now = edge.replica.cluster_time();
         let (header, (outcome, trials, retired_machines)) = edge.read(|state| {

@@ -10,6 +10,7 @@ mod handovers;
 mod healing;
 mod labels;
 mod members;
+mod namespaces;
 mod nodes;
 mod pools;
 mod recovery;

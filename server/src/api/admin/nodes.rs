@@ -81,6 +81,10 @@ impl Handler for v1::ListAgentsRequest {
         for agent in &mut page.agents {
             let key = parse::node("node", &agent.node)?;
             agent.set_certificate(certificate(edge, &key));
+            let machine_id = edge.contacts.of(&key).machine_id;
+            if edge.replica.machine.read(|state| state.check_machine(&key, &machine_id).is_err()) {
+                agent.retired_machine = machine_id;
+            }
             // The calls of a successor say nothing about the machine that it has replaced.
             if agent.deleted.as_ref().is_none_or(|it| it.machine_id.is_empty()) {
                 agent.is_heard =

@@ -11,6 +11,7 @@ use quorate_state::record::Pool;
 use tonic::Status;
 
 use super::labels::is_wanted;
+use super::namespaces::check_selectors;
 use super::reservations::check_identity;
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
@@ -28,6 +29,7 @@ impl Handler for v1::CreatePoolRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_selectors(edge, &self.spec)?;
         let command = Command::CreatePool(self.spec.unwrap_or_default());
         let (header, pool) = write_pool(edge, command, call).await?;
         Ok(v1::CreatePoolResponse { header, pool })
@@ -40,6 +42,7 @@ impl Handler for v1::UpdatePoolRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_selectors(edge, &self.spec)?;
         let (spec, if_revision) = (self.spec, self.if_revision);
         let command = Command::UpdatePool(UpdatePool { spec, if_revision });
         let (header, pool) = write_pool(edge, command, call).await?;
@@ -124,6 +127,7 @@ impl Handler for v1::ApplyPoolsRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_selectors(edge, &self.pools)?;
         for one in &self.reservations {
             check_identity(edge, one)
                 .map_err(|why| declare::inside("reservations", &one.first, why))?;

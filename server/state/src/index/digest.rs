@@ -60,6 +60,7 @@ pub(crate) fn of_write(write: &Write) -> u128 {
             one.as_ref().map(|one| bytes.tag(15).node_key(key).labels(one))
         }
         Write::Workload(key, at) => at.map(|at| bytes.tag(16).text(key).revision(at)),
+        Write::Namespace(key, one) => one.as_ref().map(|one| bytes.tag(17).text(key).labels(one)),
         Write::Vacated(first, last) => {
             last.map(|last| bytes.tag(13).address_key(first).address(last))
         }
@@ -366,6 +367,7 @@ impl Bytes {
             node_labels,
             node_selector,
             namespaces,
+            namespace_selector,
             per_node,
             priority,
             former_name,
@@ -383,10 +385,11 @@ impl Bytes {
             );
         });
         // A pool of cluster version 3 has none of these, and keeps its bytes.
-        for (key, values) in node_selector {
-            values
-                .iter()
-                .fold(self.tag(1).text(key).length(values.len()), |bytes, it| bytes.text(it));
+        for (tag, selector) in [(1, node_selector), (4, namespace_selector)] {
+            for (key, values) in selector {
+                let bytes = self.tag(tag).text(key).length(values.len());
+                values.iter().fold(bytes, |bytes, it| bytes.text(it));
+            }
         }
         if let Some(priority) = priority {
             self.tag(2).number(priority.cast_unsigned().into());

@@ -80,6 +80,7 @@ impl State {
                 Write::CopiedLabels(key, Some(one))
             }
             (Key::Workload(key), Record::Workload(at)) => Write::Workload(key, Some(at)),
+            (Key::Namespace(key), Record::Namespace(one)) => Write::Namespace(key, Some(one)),
             (Key::Vacated(first), Record::Vacated(last)) => {
                 if Family::of(first.address) != Family::of(last) || first.address > last {
                     return Err(Corrupt::Contradiction(Box::new(Key::Vacated(first))));

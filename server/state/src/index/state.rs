@@ -38,6 +38,7 @@ pub struct State {
     pub(crate) labels: BTreeMap<NodeKey, Arc<Labels>>,
     pub(crate) copied_labels: BTreeMap<NodeKey, Arc<Labels>>,
     pub(crate) workloads: BTreeMap<String, Revision>,
+    pub(crate) namespaces: BTreeMap<String, Arc<Labels>>,
     pub(crate) access: AccessRecords,
     pub(crate) spaces: BTreeMap<String, Space>,
     /// When cooling addresses become free.

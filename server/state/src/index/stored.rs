@@ -54,6 +54,8 @@ pub enum Record {
     CopiedLabels(Arc<Labels>),
     /// Content of [`Key::Workload`].
     Workload(Revision),
+    /// Content of [`Key::Namespace`].
+    Namespace(Arc<Labels>),
     /// Content of [`Key::Vacated`].
     Vacated(IpAddr),
     /// Content of [`Key::FormerPool`].
@@ -77,6 +79,7 @@ pub(crate) enum Write {
     Labels(NodeKey, Option<Arc<Labels>>),
     CopiedLabels(NodeKey, Option<Arc<Labels>>),
     Workload(String, Option<Revision>),
+    Namespace(String, Option<Arc<Labels>>),
     Vacated(AddressKey, Option<IpAddr>),
     FormerPool(PoolKey, Option<Arc<Pool>>),
 }
@@ -102,6 +105,7 @@ impl Write {
                 (Key::CopiedLabels(key), new.map(Record::CopiedLabels))
             }
             Write::Workload(key, new) => (Key::Workload(key), new.map(Record::Workload)),
+            Write::Namespace(key, new) => (Key::Namespace(key), new.map(Record::Namespace)),
             Write::Vacated(key, new) => (Key::Vacated(key), new.map(Record::Vacated)),
             Write::FormerPool(key, new) => (Key::FormerPool(key), new.map(Record::FormerPool)),
         }

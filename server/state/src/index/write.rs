@@ -85,6 +85,7 @@ impl State {
                 replace(&mut self.copied_labels, key, new, Write::CopiedLabels)
             }
             Write::Workload(key, new) => replace(&mut self.workloads, key, new, Write::Workload),
+            Write::Namespace(key, new) => replace(&mut self.namespaces, key, new, Write::Namespace),
             Write::Vacated(key, new) => replace(&mut self.vacated, key, new, Write::Vacated),
             Write::FormerPool(key, new) => {
                 replace(&mut self.former_pools, key, new, Write::FormerPool)

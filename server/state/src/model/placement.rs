@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use crate::model::types::NodeKey;
 
-/// Labels of a node, by their keys.
+/// Labels of a node or a namespace, by their keys.
 pub type Labels = BTreeMap<String, String>;
 
-/// Labels that a node must have, by their keys, each with the values that it may have. Without values, any will do.
+/// Labels that a node or a namespace must have, by their keys, each with the values that it may have. Without values, any will do.
 pub type Selector = BTreeMap<String, BTreeSet<String>>;
 
 /// The group of a pool, its limits, and its division into subnets. A request must be within all
@@ -26,6 +26,8 @@ pub struct Placement {
     pub node_selector: Selector,
     /// The pod must be in one of these, each as `[CLUSTER/]NAMESPACE`.
     pub namespaces: Vec<String>,
+    /// The pod's namespace must have these labels.
+    pub namespace_selector: Selector,
     /// Set for a parent: a pool that gives each node a subnet, and no address itself.
     pub per_node: Option<PerNode>,
     /// The pools of a group with a higher priority come first. `None` counts as 0.
@@ -62,6 +64,15 @@ pub enum Misfit {
     /// The labels of the node are not known.
     #[error("it depends on labels, and the node's labels are not set")]
     LabelsUnknown,
+    /// The namespace lacks this label, which is written as in a selector of `kubectl`.
+    #[error("it is for namespaces with the label {0}")]
+    NamespaceLabel(String),
+    /// It is not known whether the namespace has a label.
+    #[error("it depends on labels of the namespace, which the controller has not copied yet")]
+    NamespaceUnknown,
+    /// A range would create its pool, which is forbidden.
+    #[error("no pool has this network, and ranges may not create pools")]
+    Undeclared,
     /// No pool of a group fits.
     #[error("all its pools are for other nodes or namespaces")]
     Group,
@@ -95,9 +106,11 @@ impl Misfit {
             Misfit::LabelsUnknown => "set the node's labels with `quoratectl node label`",
             Misfit::Node => "add a pool for this node, or use another node",
             Misfit::Namespace => "add a pool for this namespace to the network",
-            Misfit::Label(..) | Misfit::Group => {
-                "check the node's labels, or add a pool for such pods"
-            }
+            Misfit::Label(..) => "check the node's labels, or add a pool for such pods",
+            Misfit::Group => "check the labels of node and namespace, or add a pool",
+            Misfit::NamespaceLabel(_) => "check the namespace's labels, or use another pool",
+            Misfit::NamespaceUnknown => "wait for the controller; the ADD is retried",
+            Misfit::Undeclared => "ask your admin for a pool, and name it in \"pools\"",
             Misfit::NoSubnetDeclared => "declare a subnet for this node with `quoratectl apply`",
             Misfit::NoSubnetLeft => "free or add subnets: see `quoratectl doctor`",
             Misfit::SubnetsKeptBack => {
@@ -115,6 +128,8 @@ impl Misfit {
 pub(crate) struct Asker<'a> {
     pub(crate) node: &'a NodeKey,
     pub(crate) namespace: &'a str,
+    /// Its ranges may create pools.
+    pub(crate) creates_pools: bool,
 }
 
 impl Placement {
@@ -122,8 +137,13 @@ impl Placement {
     pub fn is_limited(&self) -> bool {
         !self.nodes.is_empty()
             || self.depends_on_labels()
-            || !self.namespaces.is_empty()
+            || self.depends_on_namespace()
             || self.per_node.is_some()
+    }
+
+    /// Whether it is only for some namespaces.
+    pub fn depends_on_namespace(&self) -> bool {
+        !self.namespaces.is_empty() || !self.namespace_selector.is_empty()
     }
 
     /// Whether a node needs labels to fit.
@@ -148,6 +168,8 @@ mod tests {
         for misfit in [
             Misfit::Group,
             Misfit::LabelsUnknown,
+            Misfit::NamespaceLabel(String::new()),
+            Misfit::Undeclared,
             Misfit::NoSubnetDeclared,
             Misfit::NoSubnetLeft,
             Misfit::SubnetsKeptBack,

@@ -54,6 +54,9 @@ pub enum Key {
     /// A StatefulSet or VirtualMachine that the controller has seen, as [`workload_of`](quorate_proto::identity::workload_of) names
     /// it. Its content is the revision at which it was recorded, or one of its pods last got addresses.
     Workload(String),
+    /// The [`Labels`](crate::model::placement::Labels) of a `CLUSTER/NAMESPACE` that pools ask for. One that it lacks has the value
+    /// [`LACKING`](quorate_proto::LACKING).
+    Namespace(String),
 }
 
 /// Facts about the whole cluster.

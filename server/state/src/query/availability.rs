@@ -81,7 +81,7 @@ impl State {
         let depends = |pool: &Arc<Pool>| {
             let outer = self.parent_of(&pool.spec).unwrap_or(pool);
             let limits = &outer.spec.placement;
-            !limits.namespaces.is_empty() || !knows_node && limits.is_limited()
+            limits.depends_on_namespace() || !knows_node && limits.is_limited()
         };
         match choice {
             PoolChoice::Inline(range) => {

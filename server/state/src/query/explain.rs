@@ -112,7 +112,7 @@ impl State {
         let slots: Vec<Vec<Choice>> = request.slots.iter().map(valid).collect();
         let mut trials = Vec::new();
         for (position, slot) in request.slots.iter().enumerate() {
-            let mut waits = false;
+            let mut awaited = None;
             for wanted in &slot.choices {
                 let (key, earlier) = (asked(request.space_of(slot), wanted), trials.len());
                 match offers_of(slot, wanted) {
@@ -121,16 +121,20 @@ impl State {
                         problem: Some(refusal),
                         ..Trial::default()
                     }),
-                    Ok(offers) => trials.extend(offers.iter().map(|offer| {
-                        waits |= waits_for_labels(offer);
-                        match offer {
-                            Ok(choice) if waits => {
-                                Trial::unfit(choice.pool.clone(), Misfit::LabelsUnknown)
+                    Ok(offers) => {
+                        trials.extend(offers.iter().map(|offer| match (offer, &awaited) {
+                            (Ok(choice), Some(why)) => {
+                                Trial::unfit(choice.pool.clone(), Misfit::clone(why))
                             }
-                            Ok(choice) => self.trial(request, &slots, choice, now),
-                            Err((pool, why)) => Trial::unfit(pool.clone(), why.clone()),
-                        }
-                    })),
+                            (Ok(choice), None) => self.trial(request, &slots, choice, now),
+                            (Err((pool, why)), _) => {
+                                if waits_for_labels(offer) {
+                                    awaited = Some(why.clone());
+                                }
+                                Trial::unfit(pool.clone(), why.clone())
+                            }
+                        }))
+                    }
                 }
                 let others = self.other_members(&key, request, &trials[earlier..]);
                 trials.extend(others);

@@ -98,7 +98,8 @@ impl State {
                 .chain(vacated)
                 .chain(former)
                 .chain(copied)
-                .chain(copies(&self.workloads, Key::Workload, Record::Workload)),
+                .chain(copies(&self.workloads, Key::Workload, Record::Workload))
+                .chain(copies(&self.namespaces, Key::Namespace, Record::Namespace)),
         )
     }
 

@@ -230,12 +230,10 @@ impl State {
             let parent = self.parent_of_choice(&choice).filter(|parent| parent.spec.disabled);
             let key = parent.map_or(choice.pool, |it| it.spec.key.clone());
             let former_name = self.pool(&key).map(|it| &it.spec.placement.former_name);
-            return Some(
-                match former_name.filter(|name| !name.is_empty() && !enabled.is_empty()) {
-                    Some(name) => Shortage::Moved(key.beside(name)),
-                    None => Shortage::Disabled(key),
-                },
-            );
+            return Some(match former_name.filter(|name| !name.is_empty()) {
+                Some(name) => Shortage::Moved(key.beside(name)),
+                None => Shortage::Disabled(key),
+            });
         }
         let choices = &enabled;
         let search = Search::new(self, request, &slots, self.clock());

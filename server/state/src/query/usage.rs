@@ -169,6 +169,18 @@ impl State {
         shared.map(|(_, owners)| owners.len() as u64 - 1).sum()
     }
 
+    /// The exclusions of a pool, and the addresses that limited pools close to it. It can use a limited pool with its own network.
+    fn with_closed(&self, index: &FamilyIndex, entry: &PoolEntry) -> Intervals {
+        let (spec, mut blocked) = (&entry.pool.spec, Intervals::clone(&self.exclusions_of(entry)));
+        let closed = index.closed.within(entry.span.first, entry.span.last);
+        for (first, last, name) in closed.take_while(|_| !entry.is_subnet) {
+            if self.pool(&spec.key.beside(name)).is_some_and(|it| it.spec.cidr != spec.cidr) {
+                blocked.insert(first, last);
+            }
+        }
+        blocked
+    }
+
     /// The addresses that a pool may hand out, in order.
     fn capacity_spans(&self, index: &FamilyIndex, span: Span, exclude: &Intervals) -> Vec<Span> {
         if span.size() == 0 {
@@ -198,7 +210,7 @@ impl<'a> Measure<'a> {
         let parent = Division::of(&entry.pool.spec);
         let usable = match parent {
             Some(_) => entry.parts(),
-            None => state.capacity_spans(index, entry.span, &state.exclusions_of(entry)),
+            None => state.capacity_spans(index, entry.span, &state.with_closed(index, entry)),
         };
         Measure { index, usable, parent, keeps_waits: state.has_version_5() }
     }

@@ -62,6 +62,7 @@ impl Apply<'_> {
             Command::SetWorkloads { existing, deleted, deleted_at } => {
                 Ok(self.set_workloads(existing, deleted, *deleted_at))
             }
+            Command::SetNamespaces(all) => Ok(self.set_namespaces(all)),
             Command::SetHandover { spec, if_revision, end, checked_by } => {
                 self.set_handover(spec, *if_revision, *end, checked_by.as_ref())
             }

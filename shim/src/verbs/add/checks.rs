@@ -78,8 +78,12 @@ impl Call {
         while let Some((other, address)) = users::other_than(&session.dir, &new) {
             if Instant::now() >= given_up {
                 let Record { pod_namespace, pod_name, attachment, .. } = other;
+                let pod = match pod_namespace == new.pod_namespace {
+                    true => format!("pod {pod_namespace}/{pod_name}"),
+                    false => "another namespace".to_owned(),
+                };
                 let text = format!(
-                    "the cluster has assigned {address}, but container {} of pod {pod_namespace}/{pod_name} on this node uses it",
+                    "the cluster has assigned {address}, but container {} of {pod} on this node uses it",
                     attachment.container_id
                 );
                 let remedy = "the node's agent reports that, and the ADD is retried";

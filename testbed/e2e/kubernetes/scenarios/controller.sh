@@ -3,9 +3,6 @@
 # shellcheck source=testbed/e2e/kubernetes/steps.sh
 . "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
-# object KIND NAME SPEC
-object() { kubectl apply -f - <<<"{apiVersion: ipam.quorate.io/v1, kind: $1, metadata: {name: $2}, spec: $3}"; }
-
 condition() { kubectl get "$1" -o 'jsonpath={.status.conditions[0].reason}: {.status.conditions[0].message}'; }
 
 until_ready() { kubectl wait --for condition=Ready --timeout 90s "$@"; }
@@ -44,15 +41,15 @@ chart upgrade --reuse-values --set controller.retireNodes.enabled=true,controlle
 wait_for_rollout
 k patch deployment quorate-controller --patch '{"spec": {"template": {"spec": {"nodeSelector": {"stays": "true"}}}}}'
 k rollout status --timeout 90s deployment/quorate-controller
-within 60 says '10.20.0.0/16   1      65532   false      True' kubectl get pools
+within 60 says '10.20.0.0/16   1      65532   Ready' kubectl get pools
 
 step "objects are changed and broken, and a mistake blocks no other"
-object Pool broken '{cidr: 10.30.0.0/24, gateway: 10.31.0.1}'
+object Pool broken '{cidr: 10.30.0.0/24, exclude: [10.31.0.1]}'
 object Reservation printers '{first: 10.20.0.3-10.20.0.9}'
 kubectl patch pool blue --type merge --patch '{"spec": {"last": "10.20.0.200"}}'
 until_ready reservation/printers
 within 30 prints 10.20.0.200 ask .last pool show blue
-within 30 says 'Refused: pool default:broken: gateway 10.31.0.1: is outside' condition pool/broken
+within 30 says 'Refused: pool default:broken: exclude 10.31.0.1' condition pool/broken
 within 30 says 'is outside 10.30.0.0/24' kubectl events --for pool/broken
 refuses 'write a network' object Pool short '{cidr: 10.30.0.0}'
 start_pod second 2

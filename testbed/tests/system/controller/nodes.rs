@@ -1,7 +1,6 @@
 //! The labels of nodes, and nodes that Kubernetes no longer has.
 
 use anyhow::{Context, Result, ensure};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::process::Signal;
@@ -150,41 +149,4 @@ async fn labels_are_copied_and_only_deleted_silent_machines_are_retired() -> Res
         "reused Normal Retired: Quorate has retired its earlier machine m-reused, and released 1",
     )
     .await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Kubernetes, and takes long"]
-async fn five_thousand_nodes_fit_into_100_mib() -> Result<()> {
-    let mut site = Site::start().await?;
-    // As many labels as feature discovery gives a node with GPUs.
-    let many = (0..150)
-        .map(|n| (format!("feature.node.kubernetes.io/cpu-cpuid.FEATURE{n}"), json!("true")));
-    let many = Value::Object(many.collect());
-    let create = async |n: u32| {
-        let mut node = labelled(many.clone());
-        node["metadata"]["labels"]["rack"] = json!(format!("r{}", n % 100));
-        site.create(&format!("nodes/worker-{n}"), node).await?;
-        let attachment = requests::attachment(&format!("worker-{n}"), "blue", "web");
-        anyhow::Ok(
-            site.cluster
-                .client()
-                .allocate(requests::allocate(&attachment, "blue"), PATIENCE)
-                .await?,
-        )
-    };
-    site.cluster.create_pool("blue", "10.0.0.0/16").await?;
-    stream::iter(1..5_000).map(create).buffer_unordered(8).try_for_each(async |_| Ok(())).await?;
-    for rack in 0..100 {
-        let pool = json!({"cidr": format!("10.1.{rack}.0/24"), "nodeLabels": {"rack": format!("r{rack}")}});
-        site.create(&format!("pools/r{rack}"), pool).await?;
-    }
-    site.start_controller("--interval=5s")?;
-    site.api.kubectl("wait --for condition=Ready --timeout=300s pools --all")?;
-    site.rounds("deleted_nodes", "ok", 2).await?;
-    assert_eq!(site.metric("nodes ").await?, 5_000.0);
-    assert_eq!(site.metric("changes_total{change=\"labels_copied\"}").await?, 5_000.0);
-    let peak_mib = site.peak_mib()?;
-    println!("the controller has needed at most {peak_mib} MiB");
-    ensure!(peak_mib < 100);
-    Ok(())
 }

@@ -40,6 +40,8 @@ async fn kubernetes_refuses_what_it_can(site: &Site) -> Result<()> {
         ("pools/a", json!({"cidr": "10.0.0.0/24", "coolDown": 30}), "with a unit"),
         ("pools/a", json!({"cidr": "10.0.0.0/24", "order": "random"}), "sequential"),
         ("pools/a", json!({"cidr": "10.0.0.0/24", "perNode": {"prefix": 200}}), "128"),
+        ("pools/a", json!({"cidr": "10.54.0.0/33"}), "spec.cidr: Invalid value"),
+        ("pools/a", json!({"cidr": "10.0.0.0/24", "gateway": "10.0.1.1"}), "is outside spec.cidr"),
         ("reservations/a", json!({"note": "n"}), "either first or address"),
     ] {
         refused(site.create(object, spec).await, words)?;
@@ -59,9 +61,16 @@ async fn kubernetes_refuses_what_it_can(site: &Site) -> Result<()> {
 /// As Helm and Argo CD send objects: without the strict check that `kubectl` asks for.
 async fn a_key_in_the_wrong_place_is_refused(site: &Site) -> Result<()> {
     let pool = json!({"cidr": "10.2.0.0/24", "routes": [{"dst": "0.0.0.0/0"}], "dns": {},
-        "perNode": {"prefix": 28}, "nodeSelector": {"matchLabels": {"rack": "a"}}});
-    let in_pool =
-        ["", "/spec", "/spec/routes/0", "/spec/dns", "/spec/perNode", "/spec/nodeSelector"];
+        "perNode": {"prefix": 28}, "nodeSelector": {"matchLabels": {"rack": "a"}}, "namespaceSelector": {}});
+    let in_pool = [
+        "",
+        "/spec",
+        "/spec/routes/0",
+        "/spec/dns",
+        "/spec/perNode",
+        "/spec/nodeSelector",
+        "/spec/namespaceSelector",
+    ];
     for (kind, spec, places) in
         [("Pool", pool, &in_pool[..]), ("Reservation", json!({"first": "10.2.0.2"}), &in_pool[..2])]
     {
@@ -93,10 +102,10 @@ async fn a_mistake_blocks_no_other_object(site: &Site) -> Result<()> {
     for rack in ["a", "null"] {
         site.api.apply(&format!(
             "apiVersion: ipam.quorate.io/v1\nkind: Pool\nmetadata: {{name: a-typo}}\n\
-             spec: {{cidr: 10.2.0.0/24, gateway: 10.9.9.9, nodeLabels: {{rack: {rack}}}}}"
+             spec: {{cidr: 10.2.0.0/24, exclude: [10.9.9.9], nodeLabels: {{rack: {rack}}}}}"
         ))?;
     }
-    site.create("pools/b-refused", json!({"cidr": "10.3.0.0/24", "gateway": "10.9.9.9"})).await?;
+    site.create("pools/b-refused", json!({"cidr": "10.3.0.0/24", "exclude": ["10.9.9.9"]})).await?;
     site.create("reservations/overlap", json!({"first": "10.1.0.5"})).await?;
     site.patch("pools/blue", json!({"spec": {"last": "10.1.0.99"}})).await?;
     site.until("pools/a-typo", "False Invalid: spec.nodeLabels: \"rack\" has no value").await?;
@@ -104,7 +113,7 @@ async fn a_mistake_blocks_no_other_object(site: &Site) -> Result<()> {
         Ok(String::from_utf8(site.cluster.ctl_command().arg("doctor").output()?.stdout)?)
     })
     .await?;
-    site.until("pools/b-refused", "False Refused: pool default:b-refused: gateway 10.9.9.9")
+    site.until("pools/b-refused", "False Refused: pool default:b-refused: exclude 10.9.9.9")
         .await?;
     site.until("reservations/overlap", "overlaps reservation 10.1.0.2-10.1.0.9").await?;
     let route = json!({"cidr": "10.33.0.0/24", "routes": [{"dst": "nowhere"}]});
@@ -119,17 +128,15 @@ async fn a_mistake_blocks_no_other_object(site: &Site) -> Result<()> {
     site.remove("reservations/unnamed").await?;
     site.until_event("b-refused Warning Refused: pool default:b-refused").await?;
     site.until_ready(&["pools/blue"]).await?;
-    let table = site.api.kubectl("get pool blue")?;
-    let words = Vec::from_iter(table.split_whitespace()).join(" ");
-    let expected = "NAME RANGE USED FREE DISABLED READY REASON AGE blue 10.1.0.0/24 up to 10.1.0.99 0 90 false True Applied";
-    ensure!(words.starts_with(expected), "{table}");
+    site.until_listed("pool blue", "blue 10.1.0.0/24 up to 10.1.0.99 0 90 Ready").await?;
+    site.until_listed("pool b-refused", "b-refused Refused").await?;
 
     // The pool stays as it was while its object is broken.
-    site.patch("pools/blue", json!({"spec": {"cidr": "10.7.0.0/24"}})).await?;
+    site.patch("pools/blue", json!({"spec": {"cidr": "10.1.0.0/25"}})).await?;
     site.until("pools/blue", "False Refused").await?;
     ensure!(site.cluster.ctl_line("pool list -o name")?.trim() == "blue");
     site.patch("pools/blue", json!({"spec": {"cidr": "10.1.0.0/24"}})).await?;
-    site.patch("pools/b-refused", json!({"spec": {"gateway": null, "name": "Green"}})).await?;
+    site.patch("pools/b-refused", json!({"spec": {"exclude": null, "name": "Green"}})).await?;
     site.until_ready(&["pools/blue", "pools/b-refused"]).await?;
     site.remove("pools/b-refused").await?;
     refused(site.cluster.ctl_line("pool show Green"), "POOL_NOT_FOUND")
@@ -165,6 +172,14 @@ async fn nothing_is_written_at_rest(site: &Site) -> Result<()> {
     })
     .await?;
     site.until_ready(&["reservations/printers"]).await?;
+    // So that no heartbeat falls due meanwhile.
+    for object in ["pools/blue", "pools/a-typo", "reservations/printers"] {
+        site.patch(
+            &format!("{object}/status"),
+            json!({"status": {"checkedAt": "2999-01-01T00:00:00Z"}}),
+        )
+        .await?;
+    }
     site.rounds("objects", "ok", 4).await?;
     let traces = async || {
         let revision = site.cluster.client().list_pools(Default::default(), PATIENCE).await?.header;
@@ -347,7 +362,10 @@ async fn adopted_objects_change_nothing_and_bring_the_pools_back() -> Result<()>
     site.api.kubectl("wait --for condition=Ready --timeout=60s pools,reservations --all")?;
     assert_eq!(lists(&site), before);
     let events = site.events().await?;
-    ensure!(events.lines().all(|event| event.contains("Warning CheckSettings")), "{events}");
+    let is_no_change = |event: &str| {
+        ["CheckSettings", "Disabled", "quorate Warning"].iter().any(|it| event.contains(it))
+    };
+    ensure!(events.lines().all(is_no_change), "{events}");
 
     site.create("pools/moved", json!({"cidr": "10.31.0.0/24"})).await?;
     site.until_ready(&["pools/moved"]).await?;

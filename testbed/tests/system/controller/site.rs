@@ -9,7 +9,7 @@ use quorate_testbed::kubernetes::real::ApiServer;
 use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::process::Process;
 use quorate_testbed::wait::{until, until_contains, until_true};
-use quorate_testbed::{http, ports};
+use quorate_testbed::{http, ports, requests};
 use serde_json::{Value, json};
 
 pub(super) struct Site {
@@ -19,9 +19,14 @@ pub(super) struct Site {
     pub(super) cluster: Cluster,
 }
 
-/// The path of `pools/NAME`, `reservations/NAME` or `nodes/NAME`, or of such a kind.
+/// Whether `KIND/NAME` is of one of Kubernetes' own kinds.
+fn is_built_in(object: &str) -> bool {
+    object.starts_with("nodes") || object.starts_with("namespaces")
+}
+
+/// The path of an object such as `pools/NAME` or `nodes/NAME`, or of such a kind.
 fn path(object: &str) -> String {
-    let group = if object.starts_with("nodes") { "api" } else { "apis/ipam.quorate.io" };
+    let group = if is_built_in(object) { "api" } else { "apis/ipam.quorate.io" };
     format!("/{group}/v1/{object}")
 }
 
@@ -90,12 +95,12 @@ impl Site {
             .await
     }
 
-    /// Creates a Pool or Reservation with this spec, or a Node with these keys.
+    /// Creates a Pool or Reservation with this spec, or a Node or Namespace with these keys.
     pub(super) async fn create(&self, object: &str, keys: Value) -> Result<()> {
         let (plural, name) = object.split_once('/').context("not KIND/NAME")?;
         let kind = if plural == "pools" { "Pool" } else { "Reservation" };
         let mut body = match plural {
-            "nodes" => keys,
+            _ if is_built_in(plural) => keys,
             _ => json!({"apiVersion": "ipam.quorate.io/v1", "kind": kind, "spec": keys}),
         };
         body["metadata"]["name"] = json!(name);
@@ -135,6 +140,29 @@ impl Site {
             Ok(format!("{status} {reason}: {message}"))
         })
         .await
+    }
+
+    /// Waits until the table of `kubectl get`, with single blanks between its columns, contains a text.
+    pub(super) async fn until_listed(&self, objects: &str, part: &str) -> Result<()> {
+        until_contains(part, async || {
+            let table = self.api.kubectl(&format!("get {objects}"))?;
+            Ok(Vec::from_iter(table.split_whitespace()).join(" "))
+        })
+        .await
+    }
+
+    /// Requests an address for the pod `NAMESPACE/NAME` on the node `first`. Its container has its name.
+    pub(super) async fn start_pod(&self, pod: &str, pool: &str) -> Result<String> {
+        let (namespace, name) = pod.split_once('/').context("not NAMESPACE/NAME")?;
+        let mut add = requests::allocate(&requests::attachment("first", pool, name), pool);
+        add.pod = Some(requests::pod(namespace, name));
+        let allocation = self.cluster.client().allocate(add, PATIENCE).await?.allocation;
+        Ok(allocation.context("no allocation")?.addresses.remove(0).cidr)
+    }
+
+    pub(super) async fn end_pod(&self, name: &str, pool: &str) -> Result<()> {
+        let del = requests::release(&requests::attachment("first", pool, name));
+        Ok(self.cluster.client().release(del, PATIENCE).await.map(drop)?)
     }
 
     pub(super) async fn until_ready(&self, objects: &[&str]) -> Result<()> {

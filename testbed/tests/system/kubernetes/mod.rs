@@ -7,4 +7,4 @@ mod certificates;
 mod connect;
 mod enrolment;
 mod hooks;
-mod site;
+pub(crate) mod site;

@@ -287,7 +287,7 @@ async fn the_advice_of_doctor_ends_an_outage_by_expired_certificates() -> Result
     let finding = "renewed files to their machines.\n  - quorate-0\n  run: quoratectl certs renew";
     until_contains(finding, async || doctor()).await?;
     let plugin = cluster.node("a")?.plugin(cluster.binaries().plugin(), "blue", "10.2.0.0/24")?;
-    let advice = "a certificate has expired: run `quoratectl certs renew`";
+    let advice = "For the admin: run `quoratectl certs renew`";
     until("the plugin's advice", PATIENCE, async || {
         super::support::refused(plugin.add("web"), advice)
     })

@@ -2,12 +2,13 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
-use kube::api::{DynamicObject, Patch, PatchParams};
+use kube::api::{DynamicObject, Patch};
 use quorate_ctl_core::error::{Error, PartError, Result};
 use serde_json::json;
 
 use super::object::{FINALIZER, Kind, Object};
 use super::status::Status;
+use crate::controller::kinds::patch_options;
 use crate::{Kubernetes, KubernetesError};
 
 #[derive(Debug, thiserror::Error)]
@@ -23,7 +24,7 @@ pub(super) fn is_outdated(error: &Error) -> bool {
 }
 
 pub(super) fn of_kind(kubernetes: &Kubernetes, kind: Kind) -> Api<DynamicObject> {
-    Api::all_with(kubernetes.login.client(), &kind.resource())
+    kind.custom().api(kubernetes)
 }
 
 impl Object {
@@ -68,13 +69,8 @@ impl Object {
         kubernetes: &Kubernetes,
         status: &Status,
     ) -> Result<()> {
-        let patch =
-            json!({"metadata": {"resourceVersion": self.resource_version}, "status": status});
-        let api = of_kind(kubernetes, self.kind);
-        let what = format!("write the status of {}", self.title());
-        let (options, patch) = (patch_options(), Patch::Merge(patch));
-        let changed =
-            kubernetes.request(what, api.patch_status(&self.name, &options, &patch)).await?;
+        let place = (self.name.as_str(), Some(self.resource_version.as_str()));
+        let changed = self.kind.custom().write_status(kubernetes, place, status).await?;
         *self = Object::new(self.kind, changed);
         Ok(())
     }
@@ -82,12 +78,8 @@ impl Object {
 
 /// Whether Kubernetes is deleting the CRD of that kind, and with it all its objects.
 pub(super) async fn is_being_removed(kubernetes: &Kubernetes, kind: Kind) -> Result<bool> {
-    let (api, name) = (kubernetes.cluster_api::<CustomResourceDefinition>(), kind.definition());
+    let (api, name) =
+        (kubernetes.cluster_api::<CustomResourceDefinition>(), kind.custom().definition());
     let found = kubernetes.request(format!("read the CRD {name}"), api.get_metadata_opt(&name));
     Ok(found.await?.is_none_or(|found| found.metadata.deletion_timestamp.is_some()))
-}
-
-/// Names the controller in `metadata.managedFields`.
-fn patch_options() -> PatchParams {
-    PatchParams { field_manager: Some("quorate-controller".to_owned()), ..PatchParams::default() }
 }

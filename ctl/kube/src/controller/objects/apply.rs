@@ -132,6 +132,7 @@ pub(super) async fn announce(
     done: &v1::ApplyPoolsResponse,
 ) {
     round.controller.health.count("applied");
+    round.controller.applied.send_replace(());
     let (type_, reason, note) = event(round, object, declared, done);
     round.controller.announce(&object.reference(), type_, reason, &note).await;
 }

@@ -77,7 +77,12 @@ async fn delete_pool(round: &Round<'_>, key: &Key) -> Result<Option<String>> {
     {
         return Ok(Some(holders));
     }
-    let (session, Key { space, name }) = (&round.controller.session, key.clone());
+    remove_pool(round.controller, key).await
+}
+
+/// Returns why the pool stays, if it does.
+pub(super) async fn remove_pool(controller: &Controller, key: &Key) -> Result<Option<String>> {
+    let (session, Key { space, name }) = (&controller.session, key.clone());
     let answer =
         session.client.delete_pool(v1::DeletePoolRequest { space, name }, session.budget());
     outcome(answer.await.map(drop), format!("pool {key} was not deleted"))
@@ -107,27 +112,48 @@ fn outcome(answer: Result<(), CallError>, what: String) -> Result<Option<String>
     }
 }
 
+async fn list(
+    controller: &Controller,
+    key: &Key,
+    request: v1::ListAddressesRequest,
+) -> Result<v1::ListAddressesResponse> {
+    let (session, space, pool) = (&controller.session, key.space.clone(), key.name.clone());
+    let request = v1::ListAddressesRequest { space, pool, page_size: PAGE_SIZE, ..request };
+    let page = session.client.list_addresses(request, session.budget()).await;
+    page.map_err(Error::call(format!("the pods of pool {key} were not listed")))
+}
+
+/// The first page of the addresses that keep a pool from being deleted.
+pub(super) async fn in_use(
+    controller: &Controller,
+    key: &Key,
+    pool: &v1::PoolStatus,
+) -> Result<Vec<v1::AddressInfo>> {
+    let given =
+        list(controller, key, v1::ListAddressesRequest { given: true, ..Default::default() })
+            .await?;
+    // Another pool may stand as their giver, as after a recovery.
+    if given.addresses.is_empty() && pool.usage.as_ref().is_some_and(|usage| usage.allocated > 0) {
+        return Ok(list(controller, key, v1::ListAddressesRequest::default()).await?.addresses);
+    }
+    Ok(given.addresses)
+}
+
 /// The pods that have addresses of the pool, or are expected back for them.
 async fn holders(round: &Round<'_>, key: &Key, pool: &v1::PoolStatus) -> Result<Option<String>> {
-    let session = &round.controller.session;
-    let list = async |request: v1::ListAddressesRequest| {
-        let (space, pool) = (key.space.clone(), key.name.clone());
-        let request = v1::ListAddressesRequest { space, pool, page_size: PAGE_SIZE, ..request };
-        let page = session.client.list_addresses(request, session.budget()).await;
-        page.map_err(Error::call(format!("the pods of pool {key} were not listed")))
-    };
-    let mut used = list(v1::ListAddressesRequest { given: true, ..Default::default() }).await?;
-    // Another pool may stand as their giver, as after a recovery.
-    if used.addresses.is_empty() && pool.usage.as_ref().is_some_and(|usage| usage.allocated > 0) {
-        used = list(v1::ListAddressesRequest::default()).await?;
-    }
-    if !used.addresses.is_empty() {
+    let used = in_use(round.controller, key, pool).await?;
+    if !used.is_empty() {
         return Ok(Some(format!(
-            "waits for the pods that have its addresses: {}. The pool goes on assigning addresses until you run `quoratectl pool drain`",
-            first_of(used.addresses.into_iter().map(holder))
+            "waits for the pods that have its addresses: {}. The pool goes on assigning addresses until you set spec.disabled",
+            first_of(used.into_iter().map(holder))
         )));
     }
-    let resting = list(v1::ListAddressesRequest { resting: true, ..Default::default() }).await?;
+    let resting = list(
+        round.controller,
+        key,
+        v1::ListAddressesRequest { resting: true, ..Default::default() },
+    )
+    .await?;
     let expected = resting.addresses.into_iter().filter(|line| !line.identity.is_empty());
     let expected = first_of(expected.map(|line| format!("{} ({})", line.identity, line.address)));
     Ok(match (expected.is_empty(), resting.next_page_token.is_empty()) {
@@ -139,7 +165,7 @@ async fn holders(round: &Round<'_>, key: &Key, pool: &v1::PoolStatus) -> Result<
     })
 }
 
-fn holder(line: v1::AddressInfo) -> String {
+pub(super) fn holder(line: v1::AddressInfo) -> String {
     let v1::Allocation { pod, attachment, .. } = line.allocation.unwrap_or_default();
     let (pod, attachment) =
         (Pod::from(pod.unwrap_or_default()).full_name(), attachment.unwrap_or_default());
@@ -149,7 +175,7 @@ fn holder(line: v1::AddressInfo) -> String {
 }
 
 /// Without the number of the others, so that the status of a busy pool does not change with each pod.
-fn first_of(mut all: impl Iterator<Item = String>) -> String {
+pub(super) fn first_of(mut all: impl Iterator<Item = String>) -> String {
     let named = Vec::from_iter(all.by_ref().take(NAMED)).join(", ");
     if all.next().is_some() { named + ", and others" } else { named }
 }

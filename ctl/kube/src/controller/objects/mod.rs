@@ -1,19 +1,24 @@
 //! Makes pools and reservations match their objects, and writes the result into each object's status.
 //!
-//! - `object`, `status`: the objects; `api`: reads and writes of one; `definitions`: their CRDs.
+//! - `object`, `status`: the objects; `api`: reads and writes of one.
 //! - `stored`: what Quorate has; `declarations`: what the objects stand for, for other commands.
-//! - `apply`, `delete`: the work on one object; `together`: on several. This file decides the order, and which object stands for what.
+//! - `apply`, `delete`: the work on one object; `together`: on several; `moves`: on the old networks of pools.
+//! - `situation`: the conditions of a pool; `pace`: when they are written; `undeclared`: the objects for what has none.
+//!
+//! This file decides the order, and which object stands for what.
 
 mod api;
 mod apply;
 mod declarations;
-#[cfg(test)]
-mod definitions;
 mod delete;
+mod moves;
 mod object;
+mod pace;
+mod situation;
 mod status;
 mod stored;
 mod together;
+mod undeclared;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,14 +33,18 @@ use quorate_netconf::routes::warnings_of_pool;
 use quorate_proto::v1;
 use tokio::time::Instant;
 
+use super::kinds::UNDECLARED;
 use super::mirror::Mirror;
 use super::nodes::NODES;
-use super::{AT_ONCE, Controller, keys_of, set_keys, wait};
+use super::{AT_ONCE, Controller, STATUS_INTERVAL, keys_of, set_keys, wait};
 use crate::KubernetesError;
 pub use declarations::Declarations;
 use object::{Kind, Object};
-use status::{Key, Status, Why};
+use pace::Pace;
+pub(super) use status::Status;
+use status::{Key, Why};
 use stored::{Stored, Version};
+use undeclared::Shown;
 
 /// Pause before another round if this one has met a newer object than it knew, or has changed something.
 const SOON: Duration = Duration::from_secs(1);
@@ -49,7 +58,7 @@ enum Verdict {
     Changed,
     /// Why it is not ready.
     Condition(Why, String),
-    /// Its status stays as it is, or it is gone.
+    /// Its condition Ready stays as it is, or it is gone.
     Nothing,
     /// It has changed meanwhile.
     Outdated,
@@ -60,6 +69,7 @@ enum Verdict {
 /// The state that lasts from one round to the next.
 struct Task<'a> {
     controller: &'a Controller,
+    shown: &'a Mirror<Shown>,
     /// For each uid, the generation and the version in Quorate that were found equal. So a round at rest asks nothing.
     equal: BTreeMap<String, (i64, Version)>,
     /// When a change of the counts alone is written again.
@@ -83,36 +93,43 @@ pub(super) async fn run(controller: &Controller) {
         let api = || api::of_kind(&controller.kubernetes, *kind);
         mirror.follow((&controller.health, kind.plural()), api, "", |raw| Object::new(*kind, raw))
     });
+    let (shown, api) = (&Mirror::default(), || UNDECLARED.api(&controller.kubernetes));
+    let watch_of_shown =
+        shown.follow((&controller.health, UNDECLARED.plural), api, "", Shown::from);
     let rounds = async {
         let [mut reservations, mut pools] =
             mirrors.each_ref().map(|(_, mirror)| mirror.subscribe());
         let mut keys = controller.copied_keys.subscribe();
+        let mut doubt = controller.is_in_doubt.subscribe();
         let mut catch_up = controller.catch_up.follow();
         let (equal, usage_due) = (BTreeMap::new(), Instant::now());
-        let mut task = Task { controller, equal, usage_due, is_due_soon: false };
+        let mut task = Task { controller, shown, equal, usage_due, is_due_soon: false };
         loop {
             // The watches report their own failures.
             drop(reservations.wait_for(Option::is_some).await);
             drop(pools.wait_for(Option::is_some).await);
+            drop(doubt.wait_for(Option::is_some).await);
             keys.mark_unchanged();
             catch_up.begin_round();
             let result = task.round(&mirrors).await;
             if result.is_ok() && !task.is_due_soon {
                 catch_up.complete_round();
             }
-            let pause = controller.end_round("objects", result);
+            let pause = controller.end_round("objects", result).min(STATUS_INTERVAL);
             let change = async {
                 tokio::select! {
                     _ = reservations.changed() => {}
                     _ = pools.changed() => {}
                     _ = keys.changed() => {}
+                    _ = doubt.changed() => {}
                     () = catch_up.asked() => {}
                 }
             };
             wait(if task.is_due_soon { pause.min(SOON) } else { pause }, change).await;
         }
     };
-    futures::future::join(futures::future::join_all(watches), Box::pin(rounds)).await;
+    futures::future::join3(futures::future::join_all(watches), watch_of_shown, Box::pin(rounds))
+        .await;
 }
 
 impl Task<'_> {
@@ -125,13 +142,15 @@ impl Task<'_> {
         let objects = Vec::from_iter(listed.iter().map(Arc::as_ref));
         let keys = objects.iter().filter_map(|object| object.pool()).flat_map(keys_of);
         set_keys(&self.controller.declared_keys, &keys.collect());
-        let stored = match objects.is_empty() {
-            true => return self.finish(Vec::new(), None).await,
-            false => Stored::read(self.controller, &objects).await,
-        };
-        match stored {
+        match Stored::read(self.controller, &objects).await {
             Ok(stored) => {
                 self.settle_all(Round::new(self.controller, stored, &objects), &objects).await
+            }
+            // Only one controller may manage pools. Any other has nothing to do while it has no objects.
+            Err(error)
+                if objects.is_empty() && error.reason() == Some(Reason::PermissionDenied) =>
+            {
+                self.finish(Vec::new(), None).await
             }
             Err(error) => {
                 let mut verdicts = Vec::new();
@@ -173,8 +192,11 @@ impl Task<'_> {
             *verdict == Verdict::Changed
                 || *verdict == Verdict::Equal && !self.equal.contains_key(&object.uid)
         };
+        // Like the objects for what has none, this must not hold a healing up.
+        let finished = moves::finish(&round).await;
+        self.controller.health.record("moves", finished.as_ref().err().map(ToString::to_string));
         let mut stored = round.stored;
-        if verdicts.iter().any(is_new) {
+        if verdicts.iter().any(is_new) || finished.unwrap_or_default() {
             let now = Vec::from_iter(verdicts.iter().map(|(object, _)| object.as_ref()));
             stored = Stored::read(self.controller, &now).await?;
         }
@@ -213,17 +235,32 @@ impl Task<'_> {
             self.controller,
             &Vec::from_iter(verdicts.iter().filter_map(|(it, _)| it.pool())),
         );
+        let pace =
+            Pace::new(self.controller, with_usage, verdicts.iter().map(|(it, _)| &it.status));
         let writes = verdicts.iter().filter_map(|(object, verdict)| {
             let warning = object
                 .key()
                 .filter(|_| object.kind == Kind::Pool)
                 .and_then(|key| warnings.get(&key));
             let status = status_after(object, verdict, stored, warning.map_or("", String::as_str))?;
-            let is_same = |usage| Status { usage, ..status.clone() } == object.status;
-            let counted = if with_usage { &status.usage } else { &object.status.usage };
-            (!is_same(counted.clone())).then(|| write_status(self.controller, object, status))
+            Some(write_status(self.controller, object, pace.due(&object.status, status)?))
         });
         let failures: Vec<_> = stream::iter(writes).buffer_unordered(AT_ONCE).try_collect().await?;
+        // The watch reports its own failures.
+        if let Ok(listed) = self.shown.listing(UNDECLARED.plural) {
+            let declared = verdicts
+                .iter()
+                .filter_map(|(it, _)| Some((it.kind, it.status.declares.clone()?)))
+                .collect();
+            let shown = Box::pin(undeclared::show(
+                self.controller,
+                &listed,
+                (stored, &declared),
+                with_usage,
+            ))
+            .await;
+            health.record("undeclared", shown.err().map(|error| error.to_string()));
+        }
         for kind in Kind::ALL.into_iter().filter(|_| stored.is_some() || verdicts.is_empty()) {
             let all = verdicts.iter().filter(|(object, _)| object.kind == kind);
             let unready =
@@ -303,7 +340,7 @@ fn duplicate(object: &Object, owner: &Object) -> Verdict {
     )
 }
 
-/// An object that was ready stays so while Quorate does not answer: an outage must not rewrite all of them.
+/// An object that was ready stays so while Quorate does not answer, because its spec is still applied.
 fn unreached(object: &Object, error: &Error) -> Verdict {
     let may_lack_it = is_empty(error);
     match (&object.declared, error) {
@@ -348,6 +385,7 @@ fn warnings(controller: &Controller, pools: &[&v1::PoolSpec]) -> BTreeMap<Key, S
     let all = unfit
         .into_iter()
         .map(|it| (it.pool, it.problem))
+        .chain(super::namespaces::warnings(controller, pools))
         .chain(of_routes)
         .chain(surprises_in_groups(pools));
     let mut first = BTreeMap::new();
@@ -373,15 +411,13 @@ fn status_after(
         Verdict::Equal | Verdict::Changed => (Why::Applied, warning),
         Verdict::Condition(why, message) => (*why, message.as_str()),
         Verdict::Failed(message) => (Why::Waiting, message.as_str()),
+        Verdict::Nothing if !object.is_deleted => object.status.about(object.generation)?,
         Verdict::Nothing | Verdict::Outdated => return None,
     };
     let mut status = object.status.clone();
     status.set(object.generation, why, message);
     status.declares.take_if(|_| why == Why::Duplicate);
-    match stored {
-        Some(stored) => stored.describe(object.kind, &mut status),
-        None => drop(status.usage.take_if(|_| why == Why::Waiting)),
-    }
+    situation::describe(&mut status, (object.kind, object.generation), stored);
     Some(status)
 }
 
@@ -401,6 +437,7 @@ async fn write_status(controller: &Controller, before: &Object, status: Status) 
         let reason = if why == Why::Applied { "CheckSettings" } else { why.into() };
         controller.announce(&object.reference(), EventType::Warning, reason, message).await;
     }
+    situation::announce(controller, &object.reference(), &before.status, &status).await;
     Ok(Verdict::Nothing)
 }
 

@@ -1,7 +1,7 @@
 //! A Pool or Reservation of Kubernetes, as the controller reads it.
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::api::DynamicObject;
 use quorate_ctl_core::declared::{PoolEntry, ReservationEntry, explained};
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::status::{Key, Status};
-use crate::controller::API_VERSION;
+use crate::controller::kinds::{self, CustomKind};
 use crate::controller::mirror::Facts;
 
 /// Keeps an object until what it declares is deleted.
@@ -36,21 +36,14 @@ impl Kind {
     }
 
     pub(super) fn plural(self) -> &'static str {
+        self.custom().plural
+    }
+
+    pub(super) fn custom(self) -> CustomKind {
         match self {
-            Kind::Reservation => "reservations",
-            Kind::Pool => "pools",
+            Kind::Reservation => kinds::RESERVATION,
+            Kind::Pool => kinds::POOL,
         }
-    }
-
-    pub(super) fn resource(self) -> ApiResource {
-        let (group, version) = API_VERSION.split_once('/').unwrap_or_default();
-        let kind = GroupVersionKind::gvk(group, version, &format!("{self:?}"));
-        ApiResource::from_gvk_with_plural(&kind, self.plural())
-    }
-
-    /// The name of its CRD.
-    pub(super) fn definition(self) -> String {
-        format!("{}.{}", self.plural(), self.resource().group)
     }
 }
 
@@ -168,13 +161,7 @@ impl Object {
     }
 
     pub(super) fn reference(&self) -> ObjectReference {
-        ObjectReference {
-            api_version: Some(API_VERSION.to_owned()),
-            kind: Some(self.kind.resource().kind),
-            name: Some(self.name.clone()),
-            uid: Some(self.uid.clone()),
-            ..ObjectReference::default()
-        }
+        self.kind.custom().reference(&self.name, &self.uid)
     }
 }
 
@@ -182,14 +169,15 @@ impl Object {
 fn check_limits(spec: &Value, applied: Option<&String>) -> Result<(), String> {
     let applied: Value =
         applied.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    for key in ["nodes", "nodeLabels", "nodeSelector", "namespaces", "perNode"] {
+    for key in ["nodes", "nodeLabels", "nodeSelector", "namespaces", "namespaceSelector", "perNode"]
+    {
         if applied["spec"].get(key).is_some_and(Value::is_null) && spec[key].is_null() {
             return Err(format!(
                 "spec.{key} has no value: write one, or remove the key to open the pool to all"
             ));
         }
     }
-    for path in ["/nodeLabels", "/nodeSelector/matchLabels"] {
+    for path in ["/nodeLabels", "/nodeSelector/matchLabels", "/namespaceSelector/matchLabels"] {
         let mut written =
             applied["spec"].pointer(path).and_then(Value::as_object).into_iter().flatten();
         let is_missing =

@@ -1,14 +1,11 @@
-//! The status of a Pool or Reservation. The comments of its fields are the descriptions in the CRDs.
+//! The status of a Pool, Reservation or UndeclaredRange. The comments of its fields are the descriptions in the CRDs.
 
 use std::fmt;
 
-use jiff::Timestamp;
 use quorate_proto::v1;
-use quorate_text::words::excerpt;
 use serde::{Deserialize, Serialize};
 
-/// Most characters of a condition's message.
-const MAX_MESSAGE: usize = 900;
+use crate::controller::conditions::{Conditions, Fact, READY};
 
 /// What identifies a pool or reservation in Quorate.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -27,25 +24,29 @@ impl fmt::Display for Key {
 }
 
 // Missing values are written as null, which removes them in a merge patch.
-/// What the controller has found in Quorate.
+/// What the controller has found in Quorate. Ready is true if Quorate has exactly what the spec says. A pool also has the
+/// conditions Assigning, Full, OutOfSubnets and Moving.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Status {
-    /// The generation of the object that the condition is about.
-    pub(super) observed_generation: Option<i64>,
-    /// The condition Ready. It is true if Quorate has exactly what the spec says.
-    pub(super) conditions: Option<Vec<Condition>>,
+pub(in crate::controller) struct Status {
+    #[serde(flatten)]
+    pub(super) common: Conditions,
     /// What this object stands for in Quorate, and what is deleted with it. It is missing until a spec has been accepted.
     pub(super) declares: Option<Key>,
     /// The addresses, as Quorate has them.
     pub(super) range: Option<String>,
-    /// How full the pool is. It is up to 30 seconds old.
+    /// How full the pool is. It is up to 30 seconds old, and missing while Quorate does not know.
     pub(super) usage: Option<Usage>,
     /// Whether the pool assigns no new addresses.
     pub(super) disabled: Option<bool>,
     /// Who has changed the pool last.
     pub(super) changed_by: Option<String>,
+    /// The first 100 pods that still have an address of the network from which the pool has moved.
+    pub(super) pods_to_restart: Option<Vec<String>>,
+    /// What has made it: Network, Probe, Recovery, Move or Quoratectl.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) origin: Option<String>,
 }
 
 // Numbers that can exceed 64 bits are texts.
@@ -54,37 +55,23 @@ pub(super) struct Status {
 pub(super) struct Usage {
     /// Number of addresses that the pool may assign.
     capacity: String,
-    /// Number of those that pods have.
-    used: u64,
+    /// Number of those that pods have. During a move, those of the old network count too.
+    pub(super) used: u64,
     /// Number of those that are not used, reserved or cooling down.
     free: String,
+    /// For a pool with perNode: how many subnets it has assigned, and how many it has room for.
+    subnets: Option<String>,
 }
 
-impl From<&v1::PoolUsage> for Usage {
-    fn from(usage: &v1::PoolUsage) -> Usage {
-        Usage { capacity: usage.capacity.clone(), used: usage.allocated, free: usage.free.clone() }
+impl Usage {
+    pub(super) fn of(pool: &v1::PoolStatus) -> Option<Usage> {
+        let v1::PoolUsage { capacity, allocated, free, .. } = pool.usage.clone()?;
+        let subnets = pool.subnets.map(|it| format!("{}/{}", it.assigned, it.capacity));
+        Some(Usage { capacity, used: allocated, free, subnets })
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Condition {
-    /// Always Ready.
-    r#type: String,
-    /// True, False, or Unknown while the controller cannot tell.
-    status: String,
-    /// Why, in one word: Applied, Invalid, Refused, Duplicate, Deleting or Waiting.
-    reason: String,
-    /// Why, and what to do.
-    message: String,
-    /// The generation of the object that this is about.
-    observed_generation: i64,
-    /// When the status last changed.
-    last_transition_time: String,
-}
-
-/// The reason of the condition.
+/// The reason of the condition Ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr, strum::EnumString)]
 pub(super) enum Why {
     /// Quorate has what the spec says.
@@ -102,33 +89,16 @@ pub(super) enum Why {
 }
 
 impl Status {
-    fn ready(&self) -> Option<&Condition> {
-        self.conditions.as_ref()?.first()
-    }
-
-    /// Reason and message of the condition, if it is about this generation.
+    /// Reason and message of the condition Ready, if it is about this generation.
     pub(super) fn about(&self, generation: i64) -> Option<(Why, &str)> {
-        let ready = self.ready().filter(|ready| ready.observed_generation == generation)?;
+        let ready =
+            self.common.get(READY).filter(|ready| ready.observed_generation == generation)?;
         Some((ready.reason.parse().ok()?, &ready.message))
     }
 
-    /// Sets the condition.
+    /// Sets that condition.
     pub(super) fn set(&mut self, generation: i64, why: Why, message: &str) {
-        let status = match why {
-            Why::Applied => "True",
-            Why::Waiting => "Unknown",
-            Why::Invalid | Why::Refused | Why::Duplicate | Why::Deleting => "False",
-        };
-        let since = self.ready().filter(|ready| ready.status == status);
-        let since = since.map(|ready| ready.last_transition_time.clone());
-        self.observed_generation = Some(generation);
-        self.conditions = Some(vec![Condition {
-            r#type: "Ready".to_owned(),
-            status: status.to_owned(),
-            reason: <&str>::from(why).to_owned(),
-            message: excerpt(message, MAX_MESSAGE),
-            observed_generation: generation,
-            last_transition_time: since.unwrap_or_else(|| format!("{:.0}", Timestamp::now())),
-        }]);
+        let holds = (why != Why::Waiting).then_some(why == Why::Applied);
+        self.common.set(generation, Fact::new(READY, holds, why.into(), message));
     }
 }

@@ -2,32 +2,41 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_client::Reason;
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::query::placement::{placement_of, subnets};
 use quorate_ctl_core::query::{self, spaces};
 use quorate_netconf::addresses::Span;
 use quorate_proto::v1;
 
+use super::moves::{self, Move};
 use super::object::{Kind, Object};
-use super::status::{Key, Status};
+use super::situation::has_full_subnet;
+use super::status::{Key, Status, Usage};
 use crate::controller::Controller;
 
 /// One reading.
 pub(super) struct Stored {
     pub(super) is_recovering: bool,
+    /// A recovery has skipped a node that may use any address.
+    pub(super) is_in_doubt: bool,
     /// Revisions of different incarnations cannot be compared.
     incarnation: String,
     pub(super) pools: BTreeMap<Key, v1::PoolStatus>,
     pub(super) reservations: BTreeMap<Key, v1::Reservation>,
     /// The reservations that lie in no pool.
     pub(super) outside: BTreeSet<Key>,
+    /// The pools whose old networks are still there.
+    pub(super) moves: BTreeMap<Key, Move>,
+    /// The handovers in which no address is assigned.
+    pub(super) imports: Vec<v1::Handover>,
 }
 
 /// Changes whenever a pool or reservation does.
 pub(super) type Version = (String, Option<v1::Revision>);
 
 impl Stored {
-    /// Leaves out the subnets, of which there are thousands, unless an object is one.
+    /// Leaves out the subnets, of which there are thousands, unless an object is one, or one is full.
     pub(super) async fn read(controller: &Controller, objects: &[&Object]) -> Result<Stored> {
         let (session, standing) = (&controller.session, controller.standing().await?);
         let reservations = query::reservations(session, "", true).await?.into_iter();
@@ -44,13 +53,31 @@ impl Stored {
         let is_parent = |pool| placement_of(pool).is_some_and(|it| it.per_node.is_some());
         let bound = objects.iter().filter(|object| object.kind == Kind::Pool);
         let mut bound = bound.filter_map(|object| object.status.declares.as_ref());
-        if bound.any(|key| !pools.contains_key(key)) && pools.values().any(is_parent) {
+        if bound.any(|key| !pools.contains_key(key)) && pools.values().any(is_parent)
+            || pools.values().any(has_full_subnet)
+        {
             pools.extend(
                 subnets(session, Default::default()).await?.into_iter().filter_map(with_key),
             );
         }
         let incarnation = standing.header.unwrap_or_default().incarnation;
-        Ok(Stored { is_recovering: standing.recovering, incarnation, pools, reservations, outside })
+        let moves = moves::read(controller, &pools).await?;
+        let mut imports = match query::handovers(session).await {
+            // Replicas of 0.4.0 do not show them to a controller.
+            Err(error) if error.reason() == Some(Reason::PermissionDenied) => Vec::new(),
+            all => all?,
+        };
+        imports.retain(|it| it.importing);
+        Ok(Stored {
+            is_recovering: standing.recovering,
+            is_in_doubt: *controller.is_in_doubt.borrow() == Some(true),
+            incarnation,
+            pools,
+            reservations,
+            outside,
+            moves,
+            imports,
+        })
     }
 
     /// `None` if Quorate does not have it.
@@ -67,8 +94,10 @@ impl Stored {
         let key = status.declares.as_ref();
         let pool = key.and_then(|key| self.pools.get(key)).filter(|_| kind == Kind::Pool);
         let spec = pool.and_then(|pool| pool.spec.as_ref());
+        let moving = pool.and(key).and_then(|key| self.moves.get(key));
+        let old = moving.map(|it| format!(", from {}", it.networks.join(", "))).unwrap_or_default();
         status.range = match kind {
-            Kind::Pool => spec.map(range_of_pool),
+            Kind::Pool => spec.map(|it| range_of_pool(it) + &old),
             Kind::Reservation => key.and_then(|key| self.reservations.get(key)).map(|one| {
                 if one.first == one.last {
                     one.first.clone()
@@ -77,7 +106,9 @@ impl Stored {
                 }
             }),
         };
-        status.usage = pool.and_then(|pool| pool.usage.as_ref()).map(Into::into);
+        status.usage = pool.filter(|_| !self.is_recovering).and_then(Usage::of);
+        status.usage.iter_mut().zip(moving).for_each(|(usage, old)| usage.used += old.used);
+        status.pods_to_restart = moving.map(|it| it.pods.clone()).filter(|it| !it.is_empty());
         // It outlasts a missing pool, which is then created as it was.
         status.disabled = spec.map(v1::PoolSpec::disabled).or(key.and(status.disabled));
         status.changed_by = pool.map(|pool| pool.changed_by.clone()).filter(|it| !it.is_empty());

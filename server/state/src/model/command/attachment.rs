@@ -44,6 +44,8 @@ pub struct Allocate {
     pub name_servers: Vec<IpAddr>,
     /// First and last addresses of a set. In the families of the set, it gets no others.
     pub among: Vec<(IpAddr, IpAddr)>,
+    /// A range fits only if a pool has its network already.
+    pub creates_no_pools: bool,
 }
 
 impl Allocate {

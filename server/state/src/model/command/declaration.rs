@@ -113,6 +113,8 @@ pub struct DeclaredPool {
     pub keeps_placement: bool,
     /// The same for the selector, the priority and the former name in `spec.placement`, which a request sets apart.
     pub keeps_selection: bool,
+    /// The same for the selector of namespaces.
+    pub keeps_namespace_selector: bool,
     /// If the stored pool has this network, it moves to that of `spec`.
     pub moved_from: Option<IpNet>,
 }
@@ -125,6 +127,7 @@ impl From<PoolSpec> for DeclaredPool {
             keeps_disabled: false,
             keeps_placement: false,
             keeps_selection: false,
+            keeps_namespace_selector: false,
             moved_from: None,
         }
     }

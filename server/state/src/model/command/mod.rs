@@ -76,6 +76,8 @@ pub enum Command {
         /// One of those stays if its pod has got an address after this revision.
         deleted_at: Revision,
     },
+    /// A controller replaces the [labels of namespaces](crate::record::Key::Namespace). Those without labels are forgotten.
+    SetNamespaces(Vec<(String, Labels)>),
     /// Begin, change or end a handover.
     SetHandover {
         /// Its complete definition.

@@ -1,12 +1,14 @@
 //! The pools that the names and ranges of a slot stand for, on one node and in one namespace
 //! (docs/develop/semantics.md#groups-and-limits). Changes nothing.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use quorate_bugs::planted;
+use quorate_proto::LACKING;
 use quorate_proto::v1::LabelValues;
 
-use crate::index::groups::Group;
+use crate::index::groups::{Group, Of};
 use crate::index::pools::PoolEntry;
 use crate::index::state::State;
 use crate::model::command::{Allocate, InlineRange, PoolChoice, PoolSpec, Slot};
@@ -27,7 +29,11 @@ pub(crate) type Offer = Result<Choice, (PoolKey, Misfit)>;
 
 impl Allocate {
     pub(crate) fn asker(&self) -> Asker<'_> {
-        Asker { node: &self.attachment.node, namespace: &self.pod.namespace }
+        Asker {
+            node: &self.attachment.node,
+            namespace: &self.pod.namespace,
+            creates_pools: !self.creates_no_pools,
+        }
     }
 }
 
@@ -48,7 +54,7 @@ pub(crate) fn usable(offers: Vec<Offer>) -> Vec<Choice> {
 }
 
 pub(crate) fn waits_for_labels(offer: &Offer) -> bool {
-    matches!(offer, Err((_, Misfit::LabelsUnknown)))
+    matches!(offer, Err((_, Misfit::LabelsUnknown | Misfit::NamespaceUnknown)))
 }
 
 /// For each slot, its choices that have the address of another allocation at that position,
@@ -241,8 +247,11 @@ impl State {
         request: &Allocate,
         now: ClusterTime,
     ) -> Vec<Offer> {
-        let labels = self.labels(&request.attachment.node);
-        let names = group.candidates(request.asker(), labels.map(AsRef::as_ref));
+        let (asker, labels) = (request.asker(), self.labels(&request.attachment.node));
+        let names = group.candidates(asker, |of, key| match of {
+            Of::Node => labels?.get(key).map(String::as_str),
+            Of::Namespace => self.label_of_namespace(asker, key).filter(|it| *it != LACKING),
+        });
         let entries = names.into_iter().filter_map(|name| self.pools.get(&key.beside(name)));
         let mut entries =
             Vec::from_iter(entries.map(|it| (Precedence::of(&it.pool.spec.placement), it)));
@@ -251,7 +260,11 @@ impl State {
             |(precedence, _)| if is_old { precedence.in_old_order() } else { *precedence },
         );
         // Without the labels, it is not known which pools come first from there on.
-        let unknown_from = group.highest_priority_by_labels().filter(|_| labels.is_none());
+        let of_node = group.highest_priority_by_labels().filter(|_| labels.is_none());
+        let of_namespace = group.highest_priority_by_namespace_label(|key| {
+            self.label_of_namespace(asker, key).is_none()
+        });
+        let unknown_from = of_node.max(of_namespace);
         entries
             .retain(|(it, _)| unknown_from.is_none_or(|priority| it.is_before_labels_at(priority)));
         let offer = |&(precedence, entry): &(Precedence, &PoolEntry)| {
@@ -265,14 +278,25 @@ impl State {
             }
             Ok(choice)
         };
-        let (mut offers, waits) =
-            (Vec::from_iter(entries.iter().map(offer)), unknown_from.is_some());
+        let mut offers = Vec::from_iter(entries.iter().map(offer));
         // The pods of a node need not hear of the pools of others.
         offers.retain(|offer| {
-            !matches!(offer, Err((_, Misfit::Node | Misfit::Namespace | Misfit::Label(..))))
+            !matches!(
+                offer,
+                Err((
+                    _,
+                    Misfit::Node
+                        | Misfit::Namespace
+                        | Misfit::Label(..)
+                        | Misfit::NamespaceLabel(..)
+                ))
+            )
         });
-        if waits || offers.is_empty() {
-            offers.push(Err((key, if waits { Misfit::LabelsUnknown } else { Misfit::Group })));
+        let awaited = of_node
+            .map(|_| Misfit::LabelsUnknown)
+            .or(of_namespace.map(|_| Misfit::NamespaceUnknown));
+        if awaited.is_some() || offers.is_empty() {
+            offers.push(Err((key, awaited.unwrap_or(Misfit::Group))));
         }
         offers
     }
@@ -307,7 +331,14 @@ impl State {
             inline.gateway = self.former_gateway(space, choice.cidr);
         }
         choice.opens = fitting.flat_map(|entry| self.choice_of(entry).opens).collect();
-        Ok(if is_taken { Err((choice.pool, Misfit::Range)) } else { Ok(choice) })
+        Ok(match used {
+            _ if is_taken => Err((choice.pool, Misfit::Range)),
+            None if !asker.creates_pools && self.has_version_5() => Err((
+                choice.pool,
+                if stored.is_empty() { Misfit::Undeclared } else { Misfit::Range },
+            )),
+            _ => Ok(choice),
+        })
     }
 
     /// The choice of a range for an address that has an owner already, so that limits do not count.
@@ -395,7 +426,7 @@ impl State {
 
     /// Refuses a request that is outside the limits of a pool.
     pub(crate) fn check_fit(&self, limits: &Placement, asker: Asker<'_>) -> Result<(), Misfit> {
-        let Asker { node, namespace } = asker;
+        let Asker { node, namespace, .. } = asker;
         let is_own = |cluster: &str| cluster.is_empty() || cluster == node.cluster;
         let is_node = |one: &NodeKey| is_own(&one.cluster) && one.name == node.name;
         if !limits.nodes.is_empty() && !limits.nodes.iter().any(is_node) {
@@ -404,6 +435,12 @@ impl State {
         let is_namespace = |(cluster, name)| is_own(cluster) && name == namespace;
         if !limits.namespaces.is_empty() && !limits.namespaces().any(is_namespace) {
             return Err(Misfit::Namespace);
+        }
+        for (key, values) in &limits.namespace_selector {
+            planted!(TakesUnknownNamespaceForAny if self.label_of_namespace(asker, key).is_none() => continue);
+            let own = self.label_of_namespace(asker, key).ok_or(Misfit::NamespaceUnknown)?;
+            check_label(key, values, Some(own).filter(|it| *it != LACKING))
+                .map_err(Misfit::NamespaceLabel)?;
         }
         if !limits.depends_on_labels() {
             return Ok(());
@@ -416,13 +453,19 @@ impl State {
             return Err(Misfit::Label(format!("{key}={value}")));
         }
         for (key, values) in &limits.node_selector {
-            if labels.get(key).is_none_or(|own| !values.is_empty() && !values.contains(own)) {
-                // A long list would not fit into the status of a call.
-                let more = (values.len() > NAMED_VALUES).then(|| "...".to_owned());
-                let values = values.iter().take(NAMED_VALUES).cloned().chain(more).collect();
-                return Err(Misfit::Label(LabelValues { key: key.clone(), values }.to_string()));
-            }
+            check_label(key, values, labels.get(key).map(String::as_str)).map_err(Misfit::Label)?;
         }
         Ok(())
     }
+}
+
+/// Returns the condition as a text unless `own` meets it.
+fn check_label(key: &str, values: &BTreeSet<String>, own: Option<&str>) -> Result<(), String> {
+    if own.is_some_and(|own| values.is_empty() || values.contains(own)) {
+        return Ok(());
+    }
+    // A long list would not fit into the status of a call.
+    let more = (values.len() > NAMED_VALUES).then(|| "...".to_owned());
+    let values = values.iter().take(NAMED_VALUES).cloned().chain(more).collect();
+    Err(LabelValues { key: key.to_owned(), values }.to_string())
 }

@@ -19,6 +19,7 @@ pub(crate) struct Precedence {
     is_for_all_nodes: bool,
     is_for_all_labels: bool,
     is_for_all_namespaces: bool,
+    is_for_all_namespace_labels: bool,
     labels: Reverse<usize>,
     /// Number of labels without values, and of nodes and namespaces without a cluster.
     wildcards: usize,
@@ -28,14 +29,24 @@ pub(crate) struct Precedence {
 
 impl Precedence {
     pub(crate) fn of(placement: &Placement) -> Precedence {
-        let Placement { nodes, node_labels, node_selector, namespaces, priority, .. } = placement;
-        let values = || node_selector.values().map(BTreeSet::len);
+        let Placement {
+            nodes,
+            node_labels,
+            node_selector,
+            namespaces,
+            namespace_selector,
+            priority,
+            ..
+        } = placement;
+        let values =
+            || node_selector.values().chain(namespace_selector.values()).map(BTreeSet::len);
         Precedence {
             priority: Reverse(priority.unwrap_or(0)),
             is_for_all_nodes: nodes.is_empty(),
             is_for_all_labels: !placement.depends_on_labels(),
             is_for_all_namespaces: namespaces.is_empty(),
-            labels: Reverse(node_labels.len() + node_selector.len()),
+            is_for_all_namespace_labels: namespace_selector.is_empty(),
+            labels: Reverse(node_labels.len() + values().count()),
             wildcards: values().filter(|count| *count == 0).count()
                 + nodes.iter().filter(|node| node.cluster.is_empty()).count()
                 + placement.namespaces().filter(|(cluster, _)| cluster.is_empty()).count(),

@@ -1,14 +1,16 @@
-//! An operator or a controller sets the labels of a node. That decides only where its next pods get addresses.
+//! An operator or a controller sets the labels of a node or a namespace. That decides only where its next pods get addresses.
 
+use std::ops::Bound;
 use std::sync::Arc;
 
+use quorate_proto::LACKING;
 use quorate_proto::limits::{MAX_LABELS, MAX_NODES};
 
 use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::command::LabelChange;
 use crate::model::outcome::{Done, Outcome};
-use crate::model::placement::Labels;
+use crate::model::placement::{Asker, Labels};
 use crate::model::types::NodeKey;
 use crate::rules::apply::Apply;
 use crate::rules::pools::layout::invalid;
@@ -51,12 +53,44 @@ impl Apply<'_> {
         }
         Ok(Done::Labelled(new))
     }
+
+    pub(crate) fn set_namespaces(&mut self, all: &[(String, Labels)]) -> Done {
+        for (name, labels) in all {
+            let new = (!labels.is_empty()).then(|| Arc::new(labels.clone()));
+            if self.state.namespaces.get(name) != new.as_ref() {
+                self.write(Write::Namespace(name.clone(), new));
+            }
+        }
+        Done::Noted
+    }
 }
 
 impl State {
     /// The labels of a node that a controller has copied; `None` if none has looked at the node.
     pub fn copied_labels(&self, node: &NodeKey) -> Option<&Arc<Labels>> {
         self.copied_labels.get(node)
+    }
+
+    /// The namespaces with labels that come after this `CLUSTER/NAMESPACE`.
+    pub fn namespaces_after(
+        &self,
+        after: &str,
+    ) -> impl Iterator<Item = (&String, &Arc<Labels>)> + use<'_> {
+        self.namespaces.range::<str, _>((Bound::Excluded(after), Bound::Unbounded))
+    }
+
+    /// Number of the namespaces with labels.
+    pub fn namespace_count(&self) -> usize {
+        self.namespaces.len()
+    }
+
+    /// What is known about the namespace of a request. A container outside Kubernetes has none, and so lacks every label.
+    pub(crate) fn label_of_namespace(&self, asker: Asker<'_>, key: &str) -> Option<&str> {
+        if asker.namespace.is_empty() {
+            return Some(LACKING);
+        }
+        let labels = self.namespaces.get(&format!("{}/{}", asker.node.cluster, asker.namespace))?;
+        labels.get(key).map(String::as_str)
     }
 }
 

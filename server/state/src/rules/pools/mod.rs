@@ -205,6 +205,9 @@ impl State {
             let selection = if pool.keeps_selection { old } else { new };
             spec.placement = Placement {
                 node_selector: selection.node_selector.clone(),
+                namespace_selector: if pool.keeps_namespace_selector { old } else { new }
+                    .namespace_selector
+                    .clone(),
                 priority: selection.priority,
                 former_name: selection.former_name.clone(),
                 ..if pool.keeps_placement { old } else { new }.clone()

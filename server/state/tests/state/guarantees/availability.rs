@@ -44,7 +44,7 @@ proptest! {
             match next_add(scene.after, ask, at) {
                 Ok(()) => assert_eq!(full, [], "there was room"),
                 // There may be room for the pods of some namespaces.
-                Err(_) if scene.after.pools(None, None).any(|it| !it.spec.placement.namespaces.is_empty()) => {}
+                Err(_) if scene.after.pools(None, None).any(|it| it.spec.placement.depends_on_namespace()) => {}
                 Err(Refusal::PoolExhausted { slot, allocated, capacity, .. }) => {
                     let first = full.first().expect("there was none");
                     let reported = (first.slot, first.allocated, first.capacity);

@@ -46,6 +46,11 @@ fn is_within(limits: &Placement, ask: &Allocate, state: &State) -> bool {
     (limits.nodes.is_empty() || limits.nodes.contains(node) || limits.nodes.contains(&anywhere))
         && (limits.namespaces.is_empty()
             || namespaces.iter().any(|it| limits.namespaces.contains(it)))
+        && limits.namespace_selector.iter().all(|(key, values)| {
+            let own = state.namespaces_after("").find(|(name, _)| **name == namespaces[1]);
+            let own = own.and_then(|(_, labels)| labels.get(key));
+            own.is_some_and(|it| it != "-" && (values.is_empty() || values.contains(it)))
+        })
         && limits.node_labels.iter().all(has)
         && limits.node_selector.iter().all(|(key, values)| {
             state

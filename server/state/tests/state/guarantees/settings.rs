@@ -19,6 +19,7 @@ fn expected(state: &State) -> Vec<(Key, Record)> {
         | Record::Fence(_)
         | Record::Cursor(_)
         | Record::Vacated(_)
+        | Record::Namespace(_)
         | Record::Node(_) => false,
         Record::Cooling(cooling) => state.waits_for(cooling).is_some(),
         Record::Pool(pool) => {

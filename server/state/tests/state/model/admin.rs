@@ -49,6 +49,8 @@ impl Model {
         (spec.placement.node_selector, spec.placement.priority) =
             (selection.node_selector.clone(), selection.priority);
         spec.placement.former_name.clone_from(&selection.former_name);
+        let selecting = if declared.keeps_namespace_selector { &pool.spec } else { &declared.spec };
+        spec.placement.namespace_selector.clone_from(&selecting.placement.namespace_selector);
         let moves = declared.moved_from == Some(pool.spec.cidr) && spec.cidr != pool.spec.cidr;
         if spec.cidr != pool.spec.cidr && !moves {
             if !spec.cidr.contains(&pool.spec.cidr) {

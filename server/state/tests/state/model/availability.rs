@@ -101,7 +101,7 @@ impl Model {
             (_, None) => self.members(&key),
         };
         let mut outer = pools.into_iter().map(|spec| self.parent(spec).unwrap_or(spec));
-        outer.any(|spec| !spec.placement.namespaces.is_empty() || !knows_node && has_limits(spec))
+        outer.any(|spec| spec.placement.depends_on_namespace() || !knows_node && has_limits(spec))
     }
 }
 

@@ -16,7 +16,7 @@ use super::{Kind, Model};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum No {
     Never,
-    /// The labels of the node are unknown.
+    /// The labels of the node or the namespace are unknown.
     Waits,
 }
 
@@ -44,6 +44,11 @@ impl Model {
         })
     }
 
+    fn of_namespace(&self, ask: &Allocate, key: &str) -> Option<&str> {
+        let name = format!("{}/{}", ask.attachment.node.cluster, ask.pod.namespace);
+        if name.ends_with('/') { Some("-") } else { Some(self.namespaces.get(&name)?.get(key)?) }
+    }
+
     fn fits(&self, spec: &PoolSpec, ask: &Allocate) -> Result<(), No> {
         let (node, namespace) = (&ask.attachment.node, &ask.pod.namespace);
         let Placement { nodes, node_labels, node_selector, namespaces, .. } = &spec.placement;
@@ -57,6 +62,12 @@ impl Model {
         }
         if !nodes.is_empty() && !is_node || !namespaces.is_empty() && !is_namespace {
             return Err(No::Never);
+        }
+        for (key, values) in &spec.placement.namespace_selector {
+            let own = self.of_namespace(ask, key).ok_or(No::Waits)?;
+            if own == "-" || !values.is_empty() && !values.contains(own) {
+                return Err(No::Never);
+            }
         }
         for (key, value) in node_labels {
             if self.labels.get(node).ok_or(No::Waits)?.get(key) != Some(value) {
@@ -121,13 +132,14 @@ impl Model {
         let node = &ask.attachment.node;
         // A pool that depends on unknown labels could come before all others of its priority that name no node.
         let could_overtake = |labelled: &&PoolSpec, spec: &PoolSpec| {
+            let mut keys = labelled.placement.namespace_selector.keys();
             labelled.placement.nodes.is_empty()
-                && has_labels(&labelled.placement)
+                && (has_labels(&labelled.placement) && !self.labels.contains_key(node)
+                    || keys.any(|key| self.of_namespace(ask, key).is_none()))
                 && score(labelled)[..2] >= score(spec)[..2]
         };
         let offer = |spec: &&PoolSpec| {
-            if !self.labels.contains_key(node) && members.iter().any(|it| could_overtake(it, spec))
-            {
+            if members.iter().any(|it| could_overtake(it, spec)) {
                 return Err(No::Waits);
             }
             let choice = self.offer(spec, ask)?;
@@ -214,7 +226,8 @@ impl Model {
         let gateway = range.gateway.or(inherited.filter(|_| used.is_none_or(is_bare)));
         let choice = self.inline(space, &InlineRange { gateway, ..range.clone() }, used)?;
         let is_for_subnet = self.specs(space).iter().any(|it| is_place(it, range.cidr));
-        if used.is_none() && self.pools.contains_key(&choice.pool)
+        let must_exist = ask.creates_no_pools && self.version >= 5;
+        if used.is_none() && (must_exist || self.pools.contains_key(&choice.pool))
             || is_for_subnet && used.is_none_or(|it| self.parent(it).is_none())
         {
             return Ok(Err(No::Never));

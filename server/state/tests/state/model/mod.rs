@@ -171,6 +171,8 @@ pub(crate) struct Model {
     pub(crate) resting: BTreeMap<(String, IpAddr), Resting>,
     pub(crate) nodes: BTreeMap<NodeKey, NodeFacts>,
     pub(crate) labels: BTreeMap<NodeKey, Labels>,
+    /// The labels of each `CLUSTER/NAMESPACE`.
+    pub(crate) namespaces: BTreeMap<String, Labels>,
     /// The keys of the labels that a controller has copied.
     pub(crate) copied: BTreeMap<NodeKey, BTreeSet<String>>,
     pub(crate) reservations: Vec<ReservationSpec>,
@@ -230,6 +232,10 @@ impl Model {
             }
             Command::ReleaseNode { node, silent_at } => self.release_node(node, *silent_at),
             Command::ReleaseSubnets(node) => Ok(self.release_subnets(node)),
+            Command::SetNamespaces(all) => {
+                self.namespaces.extend(all.iter().cloned());
+                Ok(Expected::Noted)
+            }
             Command::LabelNode { node, change } => Ok(self.label(node, change.as_ref())),
             Command::AcceptNode { node, machine_id } => self.accept(node, machine_id, at.revision),
             Command::CreatePool(spec) => self.create_pool(spec, at.revision),

@@ -11,19 +11,26 @@ pub(super) fn has_labels(limits: &Placement) -> bool {
 }
 
 /// The pool with the higher score comes first.
-pub(super) fn score(spec: &PoolSpec) -> [i64; 7] {
+pub(super) fn score(spec: &PoolSpec) -> [i64; 8] {
     let Placement { nodes, node_labels, node_selector, namespaces, priority, .. } = &spec.placement;
+    let of_namespace = &spec.placement.namespace_selector;
     // Whether each entry of the limits leaves something open, and the number of its values.
     let entries = (nodes.iter().map(|it| (it.cluster.is_empty(), 1)))
         .chain(namespaces.iter().map(|it| (!it.contains('/'), 1)))
         .chain(node_labels.iter().map(|_| (false, 1)))
-        .chain(node_selector.values().map(|it| (it.is_empty(), it.len() as i64)));
+        .chain(
+            node_selector
+                .values()
+                .chain(of_namespace.values())
+                .map(|it| (it.is_empty(), it.len() as i64)),
+        );
     [
         priority.unwrap_or(0).into(),
         (!nodes.is_empty()).into(),
         has_labels(&spec.placement).into(),
         (!namespaces.is_empty()).into(),
-        (node_labels.len() + node_selector.len()) as i64,
+        (!of_namespace.is_empty()).into(),
+        (node_labels.len() + node_selector.len() + of_namespace.len()) as i64,
         entries.clone().map(|(is_open, _)| -i64::from(is_open)).sum(),
         entries.map(|(_, values)| -values).sum(),
     ]

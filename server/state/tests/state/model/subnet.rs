@@ -293,7 +293,9 @@ impl Model {
         }
         let is_of_range =
             open.key.name == open.cidr.to_string() && open.placement == Placement::default();
-        if is_of_range && !is_parent && open.cidr == limited.cidr {
+        let is_wider = open.cidr.prefix_len() < limited.cidr.prefix_len()
+            && self.pools.get(&open.key).is_some_and(|it| it.is_made);
+        if is_of_range && (is_wider || !is_parent && open.cidr == limited.cidr) {
             return Ok(());
         }
         if !is_of_range || !self.could_be_subnet(limited, &open.key) {

@@ -77,6 +77,7 @@ pub(super) fn command(command: &Command) -> storage::Command {
             node: Some(view::node(node)),
             machine_id: machine_id.clone(),
         }),
+        Command::SetNamespaces(all) => namespaces(all),
         Command::LabelNode { node, change } => Message::LabelNode(label(node, change.as_ref())),
         Command::Report(part) => Message::Report(report(part)),
         Command::BeginRecovery { of, incarnation } => {
@@ -141,6 +142,7 @@ fn allocate(ask: &Allocate) -> v1::AllocateRequest {
         exclude: texts(&ask.exclude),
         name_servers: texts(&ask.name_servers),
         vm_start: ask.vm_start,
+        creates_no_pools: ask.creates_no_pools,
         among: Vec::from_iter(
             ask.among.iter().map(|(first, last)| v1::Among {
                 first: first.to_string(),
@@ -229,6 +231,15 @@ fn workloads(existing: &[String], deleted: &[String], at: Revision) -> Message {
     })
 }
 
+fn namespaces(all: &[(String, quorate_state::placement::Labels)]) -> Message {
+    let cluster = all.iter().find_map(|(it, _)| it.split('/').next()).unwrap_or("c").to_owned();
+    let namespaces = each(all, |(name, labels)| v1::Namespace {
+        name: name[cluster.len() + 1..].to_owned(),
+        labels: placement::label_messages(labels),
+    });
+    Message::SetNamespaces(v1::SetNamespacesRequest { cluster, namespaces })
+}
+
 fn skip_silent(
     incarnation: &str,
     node: &NodeKey,
@@ -258,10 +269,13 @@ fn retire(node: &NodeKey, machine_id: &Option<String>, silent_at: Option<Revisio
 
 fn declared(pool: &DeclaredPool) -> v1::PoolSpec {
     let spec = view::pool_spec(&pool.spec);
+    let mut selection = spec.selection.clone().unwrap_or_default();
+    selection.namespace_selector = (!pool.keeps_namespace_selector)
+        .then(|| selection.namespace_selector.take().unwrap_or_default());
     v1::PoolSpec {
         disabled: (!pool.keeps_disabled).then_some(pool.spec.disabled),
         placement: (!pool.keeps_placement).then(|| spec.placement.unwrap_or_default()),
-        selection: (!pool.keeps_selection).then(|| spec.selection.unwrap_or_default()),
+        selection: (!pool.keeps_selection).then_some(selection),
         moved_from: text(&pool.moved_from.map(|net| net.to_string())),
         ..spec
     }

@@ -88,7 +88,8 @@ pub(super) fn version_of(command: &storage::Command) -> u32 {
             | Command::SettingsKept(_)
             | Command::ReleaseNode(_)
             | Command::EndWait(_)
-            | Command::SetWorkloads(_),
+            | Command::SetWorkloads(_)
+            | Command::SetNamespaces(_),
         ) => 5,
         Some(
             Command::AgentChecked(_)

@@ -82,7 +82,7 @@ impl Runner {
             "declare" => self.apply(declare(line)?),
             "release-address" => self.apply(self.release_address(&words)?),
             "handover" | "import" | "confirm" => self.apply(self.of_handover(&words)?),
-            "label" => self.apply(placement::label(&words)?),
+            "label" | "namespace" => self.apply(placement::label(&words)?),
             "checked" => self.checked(&words),
             "unreserve" => {
                 let (first, last) = span(words.plain(0)?)?;
@@ -228,6 +228,7 @@ impl Runner {
                     "identity",
                     "live-migration",
                     "vm-start",
+                    "no-new-pools",
                     "routers",
                     "bridge",
                     "without",
@@ -246,6 +247,7 @@ impl Runner {
             pod: pod(words),
             live_migration: words.has("live-migration"),
             vm_start: words.has("vm-start"),
+            creates_no_pools: words.has("no-new-pools"),
             bridge_is_gateway: words.has("bridge"),
             netns: Netns::default(),
             boot_id: boot(words, self.stamp(words)?),
@@ -467,6 +469,7 @@ fn declare(line: &str) -> Result<Command, String> {
                 keeps_disabled: words.text("disabled").is_none(),
                 keeps_placement: words.has("old-client"),
                 keeps_selection: words.has("old-client") || words.has("no-selection"),
+                keeps_namespace_selector: words.has("old-client") || words.has("no-selection"),
                 moved_from: words.text("moved-from").map(network).transpose()?,
             }),
             "reserve" => declared.reservations.push(reserve(&words)?),

@@ -18,8 +18,9 @@ use super::command::node;
 use super::show::{join, lines};
 use super::words::{Words, parse};
 
-pub(super) const WORDS: [&str; 12] = [
+pub(super) const WORDS: [&str; 13] = [
     "selector",
+    "namespace-selector",
     "priority",
     "no-selection",
     "group",
@@ -59,6 +60,9 @@ pub(super) fn set(placement: &mut Placement, name: &str, value: &str) -> Result<
         ("nodes", _) => placement.nodes = items(value).map(node).collect(),
         ("labels", _) => placement.node_labels = labels(value),
         ("selector", _) => placement.node_selector = items(value).map(label_with_values).collect(),
+        ("namespace-selector", _) => {
+            placement.namespace_selector = items(value).map(label_with_values).collect()
+        }
         ("priority", _) => {
             placement.priority = (value != "none").then(|| parse(value)).transpose()?
         }
@@ -80,6 +84,7 @@ pub(super) fn set(placement: &mut Placement, name: &str, value: &str) -> Result<
     Ok(())
 }
 
+/// Also `namespace NAME [set=K:V,K:-]`.
 pub(super) fn label(words: &Words<'_>) -> Result<Command, String> {
     words.only(&["set", "remove", "replace", "forget", "copy"])?;
     let change = LabelChange {
@@ -88,6 +93,9 @@ pub(super) fn label(words: &Words<'_>) -> Result<Command, String> {
         replaces: words.has("replace"),
         is_copy: words.has("copy"),
     };
+    if words.verb == "namespace" {
+        return Ok(Command::SetNamespaces(vec![(format!("c1/{}", words.plain(0)?), change.set)]));
+    }
     Ok(Command::LabelNode {
         node: node(words.plain(0)?),
         change: (!words.has("forget")).then_some(change),

@@ -33,6 +33,8 @@ pub(crate) enum Placing {
     /// Deletes a stored pool.
     Delete(usize),
     Label(u8, Option<LabelChange>),
+    /// A controller copies the labels of the pods' namespace.
+    Namespace(Labels),
     /// Moves a stored pool to one of the networks, or back if it has moved.
     Move(usize, u8),
     /// A controller releases the subnets of a node.
@@ -66,6 +68,9 @@ impl Placing {
             }
             Placing::Label(index, change) => {
                 return Some(Command::LabelNode { node: node(index), change });
+            }
+            Placing::Namespace(labels) => {
+                return Some(Command::SetNamespaces(vec![("c/ns".into(), labels)]));
             }
             Placing::Move(pool, to) => {
                 return moved(state, pool, network(to));
@@ -261,19 +266,31 @@ fn limits() -> BoxedStrategy<Placement> {
     );
     let former_name =
         prop_oneof![24 => Just(""), 1 => Just(POOLS[0]), 1 => Just(POOLS[2]), 1 => Just(GROUP)];
-    (group, nodes, labels(), selector, namespaces, option::weighted(0.15, -1..2_i32), former_name)
-        .prop_map(|(group, nodes, node_labels, selector, namespaces, priority, former_name)| {
-            Placement {
-                group: group.into(),
+    let selectors = (selector.clone(), selector);
+    (group, nodes, labels(), selectors, namespaces, option::weighted(0.15, -1..2_i32), former_name)
+        .prop_map(
+            |(
+                group,
                 nodes,
                 node_labels,
-                node_selector: selector.into_iter().collect(),
+                (selector, of_namespace),
                 namespaces,
-                per_node: None,
                 priority,
-                former_name: former_name.into(),
-            }
-        })
+                former_name,
+            )| {
+                Placement {
+                    group: group.into(),
+                    nodes,
+                    node_labels,
+                    node_selector: selector.into_iter().collect(),
+                    namespaces,
+                    namespace_selector: of_namespace.into_iter().collect(),
+                    per_node: None,
+                    priority,
+                    former_name: former_name.into(),
+                }
+            },
+        )
         .boxed()
 }
 
@@ -292,5 +309,11 @@ fn label() -> impl Strategy<Value = Placing> {
         replaces: how == 1,
         is_copy: how == 2,
     });
-    (0..2_u8, option::weighted(0.9, change)).prop_map(|(node, change)| Placing::Label(node, change))
+    let of_node = (0..2_u8, option::weighted(0.9, change))
+        .prop_map(|(node, change)| Placing::Label(node, change));
+    let of_namespace = (labels(), any::<bool>()).prop_map(|(labels, knows_all)| {
+        let lacking = ["rack", "zone"].map(|key| (key.to_owned(), "-".to_owned()));
+        Placing::Namespace(lacking.into_iter().filter(|_| knows_all).chain(labels).collect())
+    });
+    prop_oneof![2 => of_node, 1 => of_namespace]
 }

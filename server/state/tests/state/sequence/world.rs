@@ -266,6 +266,7 @@ impl World {
             live_migration: ask.machine != 3,
             vm_start: ask.who.container.is_multiple_of(2) && ask.who.node % 2 == 1,
             bridge_is_gateway: ask.machine == 2,
+            creates_no_pools: ask.machine == 1 && ask.who.container % 3 == 2,
             // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
             routers: device_if(&[0, 2]),
@@ -416,6 +417,7 @@ fn without_optional_fields(spec: PoolSpec) -> DeclaredPool {
         keeps_disabled: true,
         keeps_placement: true,
         keeps_selection: true,
+        keeps_namespace_selector: true,
         ..spec.into()
     }
 }

@@ -69,7 +69,8 @@ fn the_manual_has_every_field_of_the_objects() -> Result<()> {
             "## {kind}\n\n{}\n\n",
             schema["description"].as_str().context("no description")?
         );
-        for part in ["spec", "status"] {
+        for part in ["spec", "status"].into_iter().filter(|it| schema["properties"][it].is_object())
+        {
             text += &table(["field", "type", "meaning"], fields(part, &schema["properties"][part]));
             text.push('\n');
         }

@@ -67,6 +67,7 @@ pages! {
     names
     nodes
     objects
+    status
     own_certificates
     platforms
     plugin

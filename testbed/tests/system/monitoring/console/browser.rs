@@ -113,15 +113,19 @@ impl Browser {
         .await
     }
 
+    pub(crate) async fn resize(&self, width: u32, height: u32) -> Result<()> {
+        let screen =
+            json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
+        self.devtools("Emulation.setDeviceMetricsOverride", screen).await.map(drop)
+    }
+
     /// Saves the screen as a phone and a desktop show it, one of them dark. Fails if it is wider than they are, or if
     /// the browser has complained, for example about the content security policy.
     pub(crate) async fn photograph(&self, name: &str) -> Result<()> {
         let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("screenshots");
         std::fs::create_dir_all(&folder)?;
         for (width, height, scheme) in [(390, 1_500, "dark"), (1_440, 900, "light")] {
-            let screen =
-                json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
-            self.devtools("Emulation.setDeviceMetricsOverride", screen).await?;
+            self.resize(width, height).await?;
             self.devtools(
                 "Emulation.setEmulatedMedia",
                 json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]}),

@@ -1,6 +1,7 @@
 //! `quoratectl console` with real replicas and a real browser. Screenshots go to `target/tmp/screenshots`.
 
 mod browser;
+mod truth;
 
 use anyhow::Result;
 use quorate_proto::v1;

@@ -58,7 +58,10 @@ const CALLERS: [(&str, &str); 25] = [
     ("backup/backup", "enrol backup settings"),
     ("cluster/local", "enrol nodes register"),
     ("cluster/west", "enrol"),
-    ("controller/local", "enrol nodes pools labels holders declare control settings heal"),
+    (
+        "controller/local",
+        "enrol health nodes read pools labels holders declare control settings heal",
+    ),
     ("controller/west", "enrol pools"),
     ("node/*", "enrol health ping stream addresses"),
     ("node/a", "enrol health ping stream addresses"),
@@ -125,7 +128,7 @@ fn message(method: &str, local: &TokenSigner) -> Vec<u8> {
             v1::ReleaseSubnetsRequest { node, ..Default::default() }.encode_to_vec()
         }
         "ReleaseNode" => v1::ReleaseNodeRequest { node }.encode_to_vec(),
-        "ListWorkloads" | "SetWorkloads" => {
+        "ListWorkloads" | "SetWorkloads" | "ListNamespaces" | "SetNamespaces" => {
             v1::ListWorkloadsRequest { cluster: "local".into(), after: String::new() }
                 .encode_to_vec()
         }

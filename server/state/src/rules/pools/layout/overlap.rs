@@ -123,6 +123,14 @@ impl<'a> Layout<'a> {
             }
             None if open.cidr == limited.cidr => return Ok(()),
             _ if is_recovering => return Ok(()),
+            // A wider range goes on with its other addresses, and must not keep an admin from declaring a pool.
+            _ if is_inline
+                && state.has_version_5()
+                && open.cidr != limited.cidr
+                && open.cidr.contains(&limited.cidr) =>
+            {
+                return Ok(());
+            }
             _ => {}
         }
         Err(self.breach(limited, open))

@@ -79,6 +79,7 @@ impl<'a> Layout<'a> {
             ("priority", placement.priority.is_some()),
             ("formerName", !placement.former_name.is_empty()),
             ("namespaces", !placement.namespaces.is_empty()),
+            ("namespaceSelector", !placement.namespace_selector.is_empty()),
             ("coolDown", spec.cool_down_ms != 0),
         ];
         if let Some((setting, _)) = for_parent.iter().find(|(_, is_set)| *is_set) {
