@@ -161,6 +161,7 @@ followedBy:
   quoratectl kubernetes register: testbed/tests/system/kubernetes/enrolment.rs the_jobs_keep_the_keys_current_and_do_not_refuse_a_certificate_in_use
   quoratectl member remove: testbed/tests/system/kubernetes/hooks.rs an_upgrade_needs_every_member
   quoratectl node invite: testbed/tests/system/security/agents.rs doctor_asks_for_a_new_token_after_a_revocation_is_undone
+  quoratectl pool disable: testbed/tests/system/controller/status.rs a_move
   quoratectl takeover: testbed/tests/system/day_to_day/takeover/returned.rs a_way_back_that_is_found_done_is_marked_and_can_be_abandoned
 
 # These change nothing, and only show more.

@@ -134,5 +134,6 @@ async fn the_objects_of_subnets_follow_their_parent(site: &Site) -> Result<()> {
     .await?;
     site.until_ready(&["pools/rail", "pools/port-1"]).await?;
     assert_eq!(site.cluster.ctl_line("pool subnets rail -o name")?, "10.73.0.0/31\n");
+    site.rounds("objects", "ok", 3).await?;
     site.until_ctl("pool subnets rail-old -o csv", "b,10.72.0.0/31").await
 }

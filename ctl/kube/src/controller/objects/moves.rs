@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kube::runtime::events::EventType;
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::query;
-use quorate_ctl_core::query::placement::former_name;
+use quorate_ctl_core::query::placement::{former_name, group_of};
 use quorate_proto::v1;
 
 use super::Round;
@@ -50,7 +50,7 @@ pub(super) async fn read(
     Ok(moves)
 }
 
-/// Deletes the old networks that are empty, unless an object declares them. Returns whether there were any.
+/// Deletes the old networks that are empty, unless an object declares them or one of their subnets. Returns whether there were any.
 pub(super) async fn finish(round: &Round<'_>) -> Result<bool> {
     let (controller, object_of) =
         (round.controller, |key: &Key| round.owners.get(&(Kind::Pool, key.clone())));
@@ -59,7 +59,15 @@ pub(super) async fn finish(round: &Round<'_>) -> Result<bool> {
         .moves
         .iter()
         .flat_map(|(pool, it)| it.empty.iter().map(move |old| (pool, old)));
-    let due = Vec::from_iter(all.filter(|(_, old)| object_of(old).is_none()));
+    let is_declared = |old: &Key| {
+        let subnets = round
+            .stored
+            .pools
+            .iter()
+            .filter(|(key, it)| key.space == old.space && group_of(it) == old.name);
+        subnets.map(|(key, _)| key).chain([old]).any(|key| object_of(key).is_some())
+    };
+    let due = Vec::from_iter(all.filter(|(_, old)| !is_declared(old)));
     if due.is_empty() || query::why_pods_may_be_unknown(&controller.session).await?.is_some() {
         return Ok(false);
     }

@@ -166,7 +166,7 @@ fn moving(stored: &Stored, key: &Key) -> Option<String> {
     }
     Some(match first_of(found.pods.iter().cloned()) {
         none if none.is_empty() => format!(
-            "no pod is known in {networks}. That network stays while an object declares it, or a skipped node has not reported"
+            "no pod is known in {networks}. That network stays while an object declares it or one of its subnets, or a skipped node has not reported"
         ),
         pods => format!("restart the pods that still have addresses of {networks}: {pods}"),
     })

@@ -184,7 +184,9 @@ impl Model {
         let (space, mut usage) = (&spec.key.space, PoolUsage::default());
         let capacity = self.capacity(spec);
         for address in addresses_of(block) {
-            let is_inside = capacity.contains(&address);
+            let is_closed = self.parent(spec).is_none()
+                && self.closer(space, address).is_some_and(|it| it.cidr != spec.cidr);
+            let is_inside = !is_closed && capacity.contains(&address);
             usage.capacity += u128::from(is_inside);
             match (self.owner(space, address), self.reservation(space, address)) {
                 (owner, _) if !is_inside => usage.outside += u64::from(owner.is_some()),
