@@ -30,6 +30,7 @@ server:
   spread: true
   # -- Let a network's `range` create its pool. Turn this off if tenants may write network definitions: a range then works
   # only if a pool has that network.
+  # @ {type: [boolean, "null"]}
   rangesCreatePools: true
   # -- Listen on IPv6. Needed if that is the first address family of the pod network.
   ipv6: false

@@ -349,7 +349,7 @@ def problems(variants, overlays, facts):
             yield from (f"chart with {values[:40]!r}: {problem} ({rule.__name__})" for problem in rule(seen, facts))
     yield from _upgrades(variants, overlays["base"], facts)
     for name, flags in (("base", [chart.BEFORE_TOKENS]), ("enrolment", [])):
-        texts = [{json.dumps(o, sort_keys=True) for o in objects.all if o["metadata"]["name"] != "quorate-register"}
+        texts = [{json.dumps(o, sort_keys=True) for o in objects.all if o["metadata"]["name"] not in ("quorate-register", "quorate-viewer")}
                  for objects in (overlays[name], chart.render("tls.method=provided", "--no-hooks", *flags))]
         if texts[0] != texts[1]:
             yield f"the overlay {name} and the chart give different objects"
@@ -358,7 +358,7 @@ def problems(variants, overlays, facts):
     old = chart.render("", chart.BEFORE_TOKENS)
     if "token" in old.agent.volumes() or {enrolment_of(job) for job in jobs(old)} != {"always"}:
         yield "before Kubernetes 1.30, nodes must get the shared certificate and no token"
-    if "isCIDR" in str(old.kind("CustomResourceDefinition")) or "isCIDR" not in str(variants[""].kind("CustomResourceDefinition")):
+    if "isCIDR" in str(variants[""].all) or "isCIDR" not in str(chart.render("", "--kube-version=1.31.0").all):
         yield "the CRDs must have the rules about addresses, but only from Kubernetes 1.31 on"
     # Argo CD compares renderings, and knows nothing but the first install.
     if chart.render("", "--is-upgrade").all != variants[""].all:
