@@ -26,7 +26,7 @@ async fn verdicts(site: &Site, kind: &str, spec: &Value) -> Result<(bool, bool)>
     let object = json!({"apiVersion": "ipam.quorate.io/v1", "kind": kind, "metadata": {"name": "a"}, "spec": spec});
     let path = format!("/apis/ipam.quorate.io/v1/{plural}?dryRun=All");
     let answer = site.api.send("POST", &path, &object).await.map_err(|it| it.to_string());
-    // A rule that cannot be evaluated would refuse the object with a text that nobody understands.
+    // A rule that cannot be evaluated would refuse the object with an unclear message.
     ensure!(!answer.as_ref().is_err_and(|it| it.contains("evaluating")), "{spec}: {answer:?}");
     std::fs::write(
         site.cluster.folder().join("spec.json"),
